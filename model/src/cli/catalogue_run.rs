@@ -9,7 +9,7 @@ use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
 use quorate_testbed::rules::mutants::Mutation;
 
-use super::conclusion::{conclude, conclude_coverage, enumerate};
+use super::conclusion::{check_majorities, conclude, conclude_coverage};
 use super::one_server::OneServerQuestion;
 use super::rows::Rows;
 use super::slice_runs::SliceRuns;
@@ -28,9 +28,11 @@ pub(super) struct CatalogueRun {
 impl CatalogueRun {
     /// Runs only these checks.
     pub(super) fn part(slices: &[Slice], servers: &[OneServerCheck], threads: usize) -> Self {
-        let (rows, begun) = (Rows::new(slices, false), Instant::now());
+        let rows = Rows::new(slices, false);
+        let begun = Instant::now();
         let slices = SliceRuns::on(threads).check(slices, |run| rows.print(run));
         let took = begun.elapsed();
+
         let servers = OneServerQuestion::default().check(servers, threads, false);
         CatalogueRun { slices, servers, mutants: None, took, threads }
     }
@@ -51,15 +53,17 @@ impl CatalogueRun {
         if !self.servers.is_empty() {
             codes.push(OneServerQuestion::default().conclude(&self.servers));
         }
+
         if let Some(killed) = &self.mutants {
             codes.extend([
                 mutants::conclude(killed),
                 conclude_coverage(&self.slices),
                 coverage::conclude_slices(&slices::regular(), true, self.threads),
-                enumerate(false),
+                check_majorities(false),
                 links::conclude(&links::check(&Vec::from_iter(PATTERNS.iter()), self.threads)),
             ]);
         }
+
         codes.into_iter().fold(AS_DECLARED, u8::max)
     }
 }

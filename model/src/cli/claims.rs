@@ -47,6 +47,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     if !arguments.names.is_empty() {
         return explain(arguments);
     }
+
     // Report a wrong directory before the long run.
     if !arguments.page && arguments.results.parent().is_some_and(|it| !it.join(".").exists()) {
         let advice = "run this in the project's root, or name a claim to explain";
@@ -55,22 +56,27 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
             arguments.results.display()
         )));
     }
-    let page = if arguments.page { AS_DECLARED } else { run_all(arguments)? };
-    if page != AS_DECLARED {
-        return Ok(page);
+
+    let code = if arguments.page { AS_DECLARED } else { run_all(arguments)? };
+    if code != AS_DECLARED {
+        return Ok(code);
     }
-    let (path, fresh) = (&arguments.file, ledger::page(&record_of(arguments)?));
+
+    let path = &arguments.file;
+    let fresh = ledger::page(&record_of(arguments)?);
     if !arguments.check {
         std::fs::write(path, fresh).map_err(|error| refused("write", path, &error))?;
         say!("{} is written", path.display());
         return Ok(AS_DECLARED);
     }
+
     let kept = std::fs::read_to_string(path).map_err(|error| refused("read", path, &error))?;
     if let Some((line, was, is)) = ledger::first_difference(&kept, &fresh) {
         say!("{} is out of date at line {line}:\n  - {was}\n  + {is}", path.display());
         say!("`quorate-model claims` writes it again");
         return Ok(VIOLATED);
     }
+
     say!("{} is up to date", path.display());
     Ok(AS_DECLARED)
 }
@@ -80,6 +86,7 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
     let threads = threads(arguments.threads);
     // Read the file before the long run, to report a problem at once.
     let kept = load(&arguments.results)?;
+
     let run = CatalogueRun::whole(&slices::regular(), &quorate_checker::one_server::all(), threads);
     let code = run.conclude();
     if code != AS_DECLARED {
@@ -88,11 +95,13 @@ fn run_all(arguments: &Arguments) -> Result<u8, Usage> {
         );
         return Ok(code);
     }
+
     record(&run.slices, &kept, arguments)
 }
 
 fn record(checked: &[SliceResult], kept: &ResultFile, arguments: &Arguments) -> Result<u8, Usage> {
-    let (path, fresh) = (&arguments.results, ResultFile::of_runs(checked));
+    let path = &arguments.results;
+    let fresh = ResultFile::of_runs(checked);
     if !arguments.check {
         fresh.save(path).map_err(|error| refused("write", path, &error))?;
     } else if let Some(slice) = kept.outdated(&fresh) {
@@ -107,6 +116,7 @@ fn explain(arguments: &Arguments) -> Result<u8, Usage> {
     let claims = arguments.names.iter().map(|name| claim_named(name));
     let claims = claims.collect::<Result<Vec<_>, _>>()?;
     let record = record_of(arguments)?;
+
     for (name, claim) in arguments.names.iter().zip(claims) {
         print_actor_model(name, claim);
         let entry = claim.entry();
@@ -115,11 +125,13 @@ fn explain(arguments: &Arguments) -> Result<u8, Usage> {
             say_folded!("Its part {part}: {}", part.sentence());
         }
         say!("");
+
         let rows = if arguments.verbose { ledger::rows } else { ledger::summary };
         say!("{}\n", sentences(rows(claim, &record)));
         if !arguments.verbose {
             say!("With -v, this command lists the slices, witnesses and mutants.\n");
         }
+
         for command in ledger::commands(claim, &record) {
             say!("{PROGRAM} {command}");
         }
@@ -146,8 +158,11 @@ fn print_actor_model(name: &str, claim: Claim) {
 /// The results in the files. Outside of the repository, those that the program was built with.
 fn record_of(arguments: &Arguments) -> Result<Record, Usage> {
     let Record { results, deep } = Record::built_in();
-    let or = |path: &Path, built_in| if path.exists() { load(path) } else { Ok(built_in) };
-    Ok(Record { results: or(&arguments.results, results)?, deep: or(&arguments.deep, deep)? })
+    let load_or = |path: &Path, built_in| if path.exists() { load(path) } else { Ok(built_in) };
+    Ok(Record {
+        results: load_or(&arguments.results, results)?,
+        deep: load_or(&arguments.deep, deep)?,
+    })
 }
 
 pub(super) fn load(path: &Path) -> Result<ResultFile, Usage> {

@@ -11,15 +11,15 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use super::{AS_DECLARED, INCOMPLETE, VIOLATED, counted, folded, grouped, traces};
 
-/// Checks pairs of majorities by enumeration. Prints the result if `told`, or if some majorities
+/// Checks pairs of majorities by enumeration. Prints the result if `prints_success`, or if some majorities
 /// are disjoint.
-pub(super) fn enumerate(told: bool) -> u8 {
+pub(super) fn check_majorities(prints_success: bool) -> u8 {
     let (summary, intersect) = enumeration::summary(&Sound);
     if !intersect {
         say!("{}\nSome majorities have no voter in common.", folded(&summary));
         return VIOLATED;
     }
-    if told {
+    if prints_success {
         say!("{}", folded(&summary));
     }
     AS_DECLARED
@@ -37,6 +37,7 @@ pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
         );
         return AS_DECLARED;
     }
+
     say!("");
     for (what, names) in left {
         say_folded!("No slice covers these {what}: {}", names.join(", "));
@@ -48,35 +49,51 @@ pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
 pub(super) fn conclude(checked: &[SliceResult], mutation: Option<Mutation>, took: Duration) -> u8 {
     let mut code = AS_DECLARED;
     for run in checked {
-        if let Some(complaint) = run.complaint() {
-            say_folded!("{} {complaint}", run.slice.name);
-            let incomplete = run.verdict() == Verdict::Incomplete;
-            if let Some(steps) = run.checked.filter(|_| incomplete && run.violations.is_empty()) {
-                say!("  no violation within {}", counted(steps, "step"));
-            }
-            if let Some(error) = &run.error {
-                say_folded!("  {error}");
-            }
-            code = code.max(if incomplete { INCOMPLETE } else { VIOLATED });
+        let Some(complaint) = run.complaint() else { continue };
+        say_folded!("{} {complaint}", run.slice.name);
+
+        let is_incomplete = run.verdict() == Verdict::Incomplete;
+        if is_incomplete
+            && run.violations.is_empty()
+            && let Some(steps) = run.checked
+        {
+            say!("  no violation within {}", counted(steps, "step"));
         }
+        if let Some(error) = &run.error {
+            say_folded!("  {error}");
+        }
+        code = code.max(if is_incomplete { INCOMPLETE } else { VIOLATED });
     }
+
     if code == AS_DECLARED {
-        let earlier = checked.iter().filter_map(|run| run.continued).map(|(_, seconds)| seconds);
-        let seconds = took.as_secs_f64() + earlier.sum::<f64>();
-        let unique: u64 = checked.iter().map(|run| run.unique).sum();
-        let (slices, unique) = (counted(checked.len(), "slice"), grouped(unique));
-        let by_stateright = checked.iter().all(SliceResult::is_by_stateright);
-        let by = if by_stateright { ", found by Stateright" } else { "" };
-        say!("\n{slices} as expected: {unique} states in {seconds:.1} s{by}");
-        for run in checked {
-            if let (Declared::Violated(claim), Some(it)) =
-                (run.slice.declared, run.violations.first())
-            {
-                let (name, steps) = (run.slice.name, counted(it.steps, "step"));
-                say!("  {name} leaves out a protection on purpose: {claim} fails after {steps}");
-                traces::print_command(&run.slice, mutation, it);
-            }
-        }
+        print_totals(checked, took);
+        print_expected_violations(checked, mutation);
     }
     code
+}
+
+fn print_totals(checked: &[SliceResult], took: Duration) {
+    // A search that continued from a checkpoint also counts its earlier time.
+    let earlier = checked.iter().filter_map(|run| run.continued).map(|(_, seconds)| seconds);
+    let seconds = took.as_secs_f64() + earlier.sum::<f64>();
+
+    let unique: u64 = checked.iter().map(|run| run.unique).sum();
+    let slices = counted(checked.len(), "slice");
+    let unique = grouped(unique);
+    let by_stateright = checked.iter().all(SliceResult::is_by_stateright);
+    let by = if by_stateright { ", found by Stateright" } else { "" };
+    say!("\n{slices} as expected: {unique} states in {seconds:.1} s{by}");
+}
+
+fn print_expected_violations(checked: &[SliceResult], mutation: Option<Mutation>) {
+    for run in checked {
+        if let Declared::Violated(claim) = run.slice.declared
+            && let Some(it) = run.violations.first()
+        {
+            let name = run.slice.name;
+            let steps = counted(it.steps, "step");
+            say!("  {name} leaves out a protection on purpose: {claim} fails after {steps}");
+            traces::print_command(&run.slice, mutation, it);
+        }
+    }
 }

@@ -32,11 +32,13 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         let features = arguments.features.iter().map(|word| feature_named(word));
         return Ok(show_run(&features.collect::<Result<Vec<_>, _>>()?));
     }
+
     writable(&arguments.json)?;
     let bar = spinner().with_message("looking for runs that combine the features");
     let matrix = Matrix::find(threads(None));
     bar.finish_and_clear();
     write_report(&arguments.json, &matrix.report())?;
+
     let (header, rows) = matrix.table();
     let header: Vec<&str> = header.iter().map(String::as_str).collect();
     say_folded!("{}", matrix::LEGEND.replace('\n', " "));
@@ -54,6 +56,7 @@ pub(super) fn conclude_slices(slices: &[Slice], all: bool, threads: usize) -> u8
     if interrupted().is_some() {
         return INCOMPLETE;
     }
+
     required.retain(|it| all || it.is_for_first_check());
     let gaps = required.iter().filter(|it| it.slices.is_empty()).map(|it| it.name()).collect();
     let count = required.len();
@@ -89,6 +92,7 @@ fn show_run(features: &[Feature]) -> u8 {
     let Some((slice, trace)) = candidates.find_map(|it| Some((it, example(it, features)?))) else {
         return conclude(vec![names], "");
     };
+
     let model = SliceModel::new(slice, Guards::sound());
     say_folded!(
         "A run of slice {} with {names}:\n{}",

@@ -29,6 +29,7 @@ impl<'a> DeepRecorder<'a> {
         let known = |slice: &Slice| self.record.results.iter().any(|found| found.is_present(slice));
         let deep: Vec<&Slice> = slices.iter().filter(|slice| slice.deep).collect();
         let missing: Vec<Slice> = deep.iter().filter(|slice| !known(slice)).map(|s| **s).collect();
+
         let path = self.path.display();
         say!("{} of {} slices are in {path} already", deep.len() - missing.len(), deep.len());
         missing

@@ -73,31 +73,30 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     if let Some(file) = &arguments.trace {
         return open_file(file, arguments);
     }
+
     let claim = arguments.claim.as_deref().map(claim_named).transpose()?;
     let mutation = arguments.mutant.as_deref().map(mutation_named).transpose()?;
-    let (cluster, steps) = (&arguments.cluster, arguments.steps.as_deref());
+    let cluster = &arguments.cluster;
+    let steps = arguments.steps.as_deref();
     let limited = cluster.has_limits() || cluster.time_limit.is_some();
+
     if let Some(name) = arguments.slice.as_deref().filter(|name| one_server::is_named(name)) {
-        one_server::refuse(&[
-            ("the settings and limits", cluster.describes() || cluster.has_limits()),
-            ("--actors", cluster.wants_actors()),
-            ("--with", arguments.with.is_some()),
-            (one_server::SCENARIO, arguments.export.as_deref().is_some_and(is_scenario)),
-        ])?;
         let question = OneServerQuestion { mutation, claim, time_limit: cluster.time_limit };
-        let steps = steps.map(|steps| steps.iter().map(|step| *step as u64).collect::<Vec<_>>());
-        return open_run(question, name, steps.as_deref(), &destination(arguments)?);
+        return open_one_server(question, name, arguments);
     }
+
     if (cluster.describes() || limited) && arguments.with.is_none() {
         return open_cluster(
             Question { slice: None, mutation, claim, steps, release: None },
             arguments,
         );
     }
+
     if arguments.slice.is_none() && (claim.is_some() || steps.is_some()) {
         let advice = "name a SLICE, or describe a cluster as in --voters 3";
         return Err(Usage(format!("--claim and --steps need something to explore: {advice}")));
     }
+
     let (patterns, _) = links::choose(arguments.slice.as_slice())?;
     if !patterns.is_empty() || arguments.with.is_some() {
         if cluster.describes() || limited {
@@ -107,45 +106,72 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         }
         return open_links(&patterns, claim, arguments.with.as_deref(), &destination(arguments)?);
     }
+
     let slice = arguments.slice.as_deref().map(slice_named).transpose()?;
     let to = destination(arguments)?;
     let counterexample = (mutation.is_some() || claim.is_some()) && !cluster.wants_actors();
     if to.export.is_some_and(is_scenario) && !counterexample {
         return Err(Usage(ONLY_COUNTEREXAMPLES.to_owned()));
     }
+
     // Only the direct model has scenarios.
     let direct = to.export.is_some_and(is_scenario) && steps.is_none();
     let actors = cluster.wants_actors() || slice.is_some_and(|slice| slice.actors && !direct);
     answer(&Question { slice, mutation, claim, steps, release: None }, actors, &to)
 }
 
+fn open_one_server(
+    question: OneServerQuestion,
+    name: &str,
+    arguments: &Arguments,
+) -> Result<u8, Usage> {
+    let Arguments { cluster, steps, .. } = arguments;
+    one_server::refuse(&[
+        ("the settings and limits", cluster.describes() || cluster.has_limits()),
+        ("--actors", cluster.wants_actors()),
+        ("--with", arguments.with.is_some()),
+        (one_server::SCENARIO, arguments.export.as_deref().is_some_and(is_scenario)),
+    ])?;
+
+    let route: Option<Vec<u64>> =
+        steps.as_ref().map(|steps| steps.iter().map(|step| *step as u64).collect());
+    open_run(question, name, route.as_deref(), &destination(arguments)?)
+}
+
 /// Opens a user's cluster. If the arguments suggest a violation, this searches for it first.
 fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8, Usage> {
-    let (given, Question { mutation, claim, steps, .. }) = (&arguments.cluster, &question);
+    let given = &arguments.cluster;
+    let Question { mutation, claim, steps, .. } = &question;
     let name = arguments.slice.as_deref();
     let mut cluster = given.cluster(name, claim.filter(|_| steps.is_none()))?;
     if *claim == Some(Claim::NonDisruption) && cluster.slice(*mutation)?.established.is_none() {
         // The steps belong to the search for a disruption.
         cluster = given.cluster(name, *claim)?;
     }
-    let (slice, to) = (cluster.slice(*mutation)?, destination(arguments)?);
-    let suspects =
+
+    let slice = cluster.slice(*mutation)?;
+    let to = destination(arguments)?;
+    let suspects_violation =
         mutation.is_some() || cluster.names_claims() || slice.quorums != QuorumSizes::MAJORITIES;
-    let searches =
-        suspects || given.has_limits() || given.time_limit.is_some() || to.export.is_some();
+    let searches = suspects_violation
+        || given.has_limits()
+        || given.time_limit.is_some()
+        || to.export.is_some();
     question.slice = Some(slice);
     if slice.actors {
-        given.fit_stateright()?;
+        given.validate_for_stateright()?;
     }
+
     if question.steps.is_some() || slice.actors || !searches {
         cluster.print_notes();
-        if let Some(second) =
-            cluster.disruption(question.mutation).filter(|_| question.steps.is_none())
+        if question.steps.is_none()
+            && let Some(second) = cluster.disruption(question.mutation)
         {
-            tell_disruption(second);
+            print_disruption(second);
         }
         return answer(&question, slice.actors, &to);
     }
+
     let outcome = given.search(&cluster, question.mutation)?;
     introduce(question.mutation);
     say_folded!("{outcome}\n");
@@ -159,17 +185,18 @@ fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8,
         say!("\nThere is no violation to show, so the Explorer opens at the start.");
         return finish(vec![SliceWalk::of(slice, question.mutation)], &[], "The start", &to);
     };
+
     let question = Question {
         slice: Some(violation.slice()),
         claim: violation.claim(),
         steps: Some(violation.route()),
         ..question
     };
-    answer(&question, false, &Destination { told: true, ..to })
+    answer(&question, false, &Destination { is_printed: true, ..to })
 }
 
-/// Answers the question that the pages of the cluster itself do not ask.
-fn tell_disruption(second: ClusterCheck) {
+/// Searches for a disruption, and prints the verdict. The pages of the cluster do not show that claim.
+fn print_disruption(second: ClusterCheck) {
     let Ok(outcome) = searched(|| second.max_states(DISRUPTION_STATES).run()) else { return };
     say_folded!("{}\n{}", preface(outcome.details().0), outcome.verdict());
     if let Some(found) = outcome.violation().and_then(|it| ClaimRoute::found(it, None)) {
@@ -190,7 +217,8 @@ fn open_run(
         Some(route) => to.replay(|release| question.follow(name, route, release))?.1,
         None => question.find(name)?,
     };
-    to.tell(question.mutation, &walk.narration());
+
+    to.print_trace(question.mutation, &walk.narration());
     let actions = walk.actions();
     finish(vec![walk], &actions, "The last step", to)
 }
@@ -201,7 +229,14 @@ fn destination(arguments: &Arguments) -> Result<Destination<'_>, Usage> {
     let address = if export.is_some() { "127.0.0.1:0" } else { &arguments.address };
     let at = choose(address, arguments.allow_remote).map_err(|error| Usage(error.to_string()))?;
     let page = if arguments.stateright { Page::Stateright } else { Page::Quorate };
-    Ok(Destination { at, export, remote: arguments.allow_remote, page, link: None, told: false })
+    Ok(Destination {
+        at,
+        export,
+        remote: arguments.allow_remote,
+        page,
+        link: None,
+        is_printed: false,
+    })
 }
 
 /// Opens the run that makes a cell of the table of cut links not live, or not stable.
@@ -219,6 +254,7 @@ fn open_links(
             "name one pattern such as links/one-link, and --with one of {columns}"
         )));
     };
+
     let cell = searched(|| check_pattern(pattern, column, Guards::sound()));
     let name = format!("links/{}", pattern.name);
     let mut stories = stories(&cell, Guards::sound()).into_iter();
@@ -229,6 +265,7 @@ fn open_links(
             cell.election
         )));
     };
+
     say_folded!("{}\n", story.text);
     let model = SliceModel::new(pattern.slice(cell.election), Guards::sound());
     let walk = TraceWalk::of_story(&name, &model, &story);
@@ -252,6 +289,7 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
         let others = others.join(" and ");
         return Err(Usage(format!("the trace file already says what to run: leave out {others}")));
     }
+
     let shown = file.display();
     // Read the file first, because serving changes the working directory.
     let text = input::text_of(file)?;
@@ -259,6 +297,7 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
         let story = story.map_err(|error| Usage(format!("{shown}: {error}")))?;
         return explain(&story, arguments.export.as_deref());
     }
+
     let name = file.file_name().unwrap_or(file.as_os_str()).to_string_lossy();
     open_text(&shown.to_string(), &name, &text, &destination(arguments)?)
 }
@@ -276,7 +315,9 @@ fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8
             release,
             remark,
         }) => {
-            remark.inspect(|remark| say_folded!("{remark}"));
+            if let Some(remark) = remark {
+                say_folded!("{remark}");
+            }
             let question =
                 Question { slice: Some(*slice), mutation, claim, steps: Some(&route), release };
             answer(&question, actors, to)
@@ -284,29 +325,33 @@ fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8
         Imported::Saved(run) => {
             let (_, walk) =
                 to.replay(|release| SavedWalk::of(name, text, &run, release).map_err(refused))?;
-            to.tell(None, &walk.narration());
+            to.print_trace(None, &walk.narration());
             let actions = walk.actions();
             finish(vec![walk], &actions, "The last step", to)
         }
         Imported::Within { name, source, link } => {
-            let to = Destination { link: Some(&link), ..*to };
-            match source.split(' ').collect::<Vec<_>>()[..] {
-                [pattern, with, claim] if pattern.starts_with("links/") => {
-                    let (patterns, _) = links::choose(&[pattern.to_owned()])?;
-                    open_links(&patterns, Some(claim_named(claim)?), Some(with), &to)
-                }
-                [check, mutant, claim, steps] if one_server::is_named(check) => {
-                    let mutation = (mutant != "-").then(|| mutation_named(mutant)).transpose()?;
-                    let claim = (claim != "-").then(|| claim_named(claim)).transpose()?;
-                    let steps: Vec<u64> =
-                        steps.split(',').map_while(|it| it.parse().ok()).collect();
-                    let question = OneServerQuestion { mutation, claim, time_limit: None };
-                    open_run(question, check, Some(&steps), &to)
-                }
-                _ => open_text(shown, &name, &source, &to),
-            }
+            open_source(shown, &name, &source, &Destination { link: Some(&link), ..*to })
         }
         Imported::Other => open_trace(shown, name, text, to),
+    }
+}
+
+/// Opens the run from which an export was made: a cell of the table of cut links, a run of a one-server
+/// check, or the text of a file.
+fn open_source(shown: &str, name: &str, source: &str, to: &Destination) -> Result<u8, Usage> {
+    match source.split(' ').collect::<Vec<_>>()[..] {
+        [pattern, with, claim] if pattern.starts_with("links/") => {
+            let (patterns, _) = links::choose(&[pattern.to_owned()])?;
+            open_links(&patterns, Some(claim_named(claim)?), Some(with), to)
+        }
+        [check, mutant, claim, steps] if one_server::is_named(check) => {
+            let mutation = if mutant == "-" { None } else { Some(mutation_named(mutant)?) };
+            let claim = if claim == "-" { None } else { Some(claim_named(claim)?) };
+            let steps: Vec<u64> = steps.split(',').map_while(|it| it.parse().ok()).collect();
+            let question = OneServerQuestion { mutation, claim, time_limit: None };
+            open_run(question, check, Some(&steps), to)
+        }
+        _ => open_text(shown, name, source, to),
     }
 }
 
@@ -321,6 +366,7 @@ fn open_trace(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u
             "{shown} is empty: choose a trace file, such as one in tests/traces"
         )));
     }
+
     say!("trace {name}: {setup}, {} steps", walk.last());
     match run_as_in(&setup, &trace, release) {
         Ok(_) => say!("No claim is false in this trace.\n"),
@@ -340,6 +386,7 @@ fn explain(story: &ViolationStory, export: Option<&Path>) -> Result<u8, Usage> {
         let why = "ITF needs a whole cluster, and this file has one node: export it as plain .json";
         return Err(Usage(why.to_owned()));
     }
+
     super::violation::print(story);
     let json = serde_json::to_string_pretty(&story.step).expect("a step has no maps");
     export.map_or(Ok(AS_DECLARED), |file| write(file, &json))

@@ -20,49 +20,70 @@ const POLL: Duration = Duration::from_millis(20);
 /// A check that needs longer to stop gets only the last line of its verdict.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// What a command needs after an interruption.
+/// Within this time, a second signal may be the same one: `timeout` and `cargo run` repeat it.
+const REPEATED_SIGNAL: Duration = Duration::from_secs(1);
+
+const WATCHER_STACK_BYTES: usize = 256 << 10;
+
+/// What a command does after an interruption.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Patience {
+pub(super) enum OnInterrupt {
     /// Its checks stop by themselves, and it reports how far they got.
-    UntilVerdict,
+    AwaitVerdict,
     /// The process ends at once, so that it records no partial result.
-    None,
+    Exit,
 }
 
 /// Watches on a thread of its own. If that fails, a signal ends the process without a verdict.
-pub(super) fn watch(patience: Patience) {
+pub(super) fn watch(on_interrupt: OnInterrupt) {
     let signalled = Arc::new(AtomicBool::new(false));
-    let (seen, most) = (Arc::clone(&signalled), usable_memory().map(|bytes| bytes / 20 * 19));
-    let watcher = thread::Builder::new().stack_size(256 << 10).spawn(move || {
-        let mut since: Option<Instant> = None;
-        let reason = loop {
-            thread::sleep(POLL);
-            let (is_signalled, is_full) =
-                (seen.swap(false, Relaxed), most.is_some() && resident_memory() > most);
-            let reason = if is_signalled { SIGNAL } else { "memory" };
-            // Without a pause, the second signal may be the same one: `timeout` and `cargo run` repeat it.
-            let waited = |least| since.is_some_and(|since| since.elapsed() > least);
-            if (is_signalled || is_full) && patience == Patience::None
-                || is_signalled && waited(Duration::from_secs(1))
-                || waited(GRACE)
-            {
-                break interrupted().unwrap_or(reason);
-            }
-            if is_signalled || is_full {
-                interrupt(reason);
-                since.get_or_insert_with(Instant::now);
-            }
-        };
+    let seen = Arc::clone(&signalled);
+    let memory_limit = usable_memory().map(|bytes| bytes / 20 * 19); // 95 %
+    let watcher = thread::Builder::new().stack_size(WATCHER_STACK_BYTES).spawn(move || {
+        let reason = wait_for_exit(&seen, memory_limit, on_interrupt);
         say!("\nINCOMPLETE: {}", words(reason));
         process::exit(i32::from(INCOMPLETE));
     });
-    for signal in [SIGINT, SIGTERM].into_iter().filter(|_| watcher.is_ok()) {
-        drop(flag::register(signal, Arc::clone(&signalled)));
+
+    if watcher.is_ok() {
+        for signal in [SIGINT, SIGTERM] {
+            drop(flag::register(signal, Arc::clone(&signalled)));
+        }
     }
+
     // Under `ulimit`, an allocation can fail before the memory is full. Rust then says so, and aborts.
     if address_limit_under(Path::new("/")).is_some() {
         let always = Arc::new(AtomicBool::new(true));
         drop(flag::register_conditional_shutdown(SIGABRT, i32::from(INCOMPLETE), always));
+    }
+}
+
+/// Asks the checks to stop at a signal or at the memory limit. Returns the reason once the process must end
+/// without their verdict.
+fn wait_for_exit(
+    signalled: &AtomicBool,
+    memory_limit: Option<u64>,
+    on_interrupt: OnInterrupt,
+) -> &'static str {
+    let mut interrupted_at: Option<Instant> = None;
+    loop {
+        thread::sleep(POLL);
+        let is_signalled = signalled.swap(false, Relaxed);
+        let is_full = memory_limit.is_some() && resident_memory() > memory_limit;
+        let must_stop = is_signalled || is_full;
+        let reason = if is_signalled { SIGNAL } else { "memory" };
+
+        let waited = interrupted_at.map_or(Duration::ZERO, |at| at.elapsed());
+        let exits_at_once = must_stop && on_interrupt == OnInterrupt::Exit;
+        let is_second_signal = is_signalled && waited > REPEATED_SIGNAL;
+        if exits_at_once || is_second_signal || waited > GRACE {
+            return interrupted().unwrap_or(reason);
+        }
+
+        if must_stop {
+            interrupt(reason);
+            interrupted_at.get_or_insert_with(Instant::now);
+        }
     }
 }
 

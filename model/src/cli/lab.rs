@@ -33,6 +33,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         say!("The pages are in {}.", folder.display());
         return Ok(AS_DECLARED);
     }
+
     let name = arguments.scene.as_deref().unwrap_or(SCENES[0].id);
     let known: Vec<&str> = SCENES.iter().map(|scene| scene.id).chain(["audit"]).collect();
     let scene = SCENES.iter().find(|scene| scene.id == name);
@@ -41,9 +42,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         None if name == "audit" => ("Audit", name.to_owned()),
         None => return Err(unknown("scene", name, &known)),
     };
+
     let chosen = choose(&arguments.address, arguments.allow_remote);
     let at = chosen.map_err(|error| Usage(error.to_string()))?;
     let bound = bind(at).map_err(|why| Usage(format!("cannot listen on {at}: {why}")))?;
+
     say!("{title}, in a browser: {}#{hash}", url(at));
     say!("Press Ctrl-C to stop.");
     bound.allow_remote(arguments.allow_remote).serve();

@@ -19,7 +19,9 @@ pub(super) fn choose(names: &[String]) -> Result<(Vec<&'static Pattern>, Vec<Str
     let prefix = format!("{ALL}/");
     let known: Vec<String> = PATTERNS.iter().map(|p| format!("{prefix}{}", p.name)).collect();
     let known: Vec<&str> = known.iter().map(String::as_str).collect();
-    let (mut chosen, mut others) = (Vec::new(), Vec::new());
+
+    let mut chosen = Vec::new();
+    let mut others = Vec::new();
     for name in names {
         match name.strip_prefix(&prefix) {
             Some(pattern) => {
@@ -51,7 +53,7 @@ pub(super) fn print(cells: &[PatternResult]) {
 }
 
 /// Explains why a pattern is not live or not stable under one combination of election protections.
-pub(super) fn tell(cell: &PatternResult) {
+pub(super) fn print_explanation(cell: &PatternResult) {
     for story in story::stories(cell, Guards::sound()) {
         let name = cell.pattern.name;
         say_folded!("\n{ALL}/{name} with {}:\n{}", cell.election, story.text);
@@ -64,18 +66,22 @@ pub(super) fn tell(cell: &PatternResult) {
 pub(super) fn conclude(cells: &[PatternResult]) -> u8 {
     let mut code = AS_DECLARED;
     for cell in cells.iter().filter(|cell| !cell.is_as_declared()) {
-        let (shown, declared) = (text::word(cell.shown()), text::word(Some(cell.declared)));
-        let (name, switches) = (cell.pattern.name, cell.election);
+        let shown = text::word(cell.shown());
+        let declared = text::word(Some(cell.declared));
+        let name = cell.pattern.name;
+        let switches = cell.election;
         say!("{ALL}/{name} with {switches} is {shown}, expected {declared} (live / stable)");
-        let whole = cell.shown().is_some();
-        code = code.max(if whole { VIOLATED } else { INCOMPLETE });
-        tell(cell);
+        let has_finished = cell.shown().is_some();
+        code = code.max(if has_finished { VIOLATED } else { INCOMPLETE });
+        print_explanation(cell);
     }
+
     if code == AS_DECLARED {
         let unique: u64 = cells.iter().map(|cell| cell.unique as u64).sum();
         let cycles = cells.iter().filter(|cell| cell.lasso.is_some()).count();
         let stuck = cells.iter().filter(|cell| cell.stuck.is_some()).count();
-        let (cells, states) = (counted(cells.len(), "cell"), grouped(unique));
+        let cells = counted(cells.len(), "cell");
+        let states = grouped(unique);
         say!("\n{cells} as expected: {states} states, {stuck} cells not live, {cycles} not stable");
     }
     code

@@ -50,11 +50,15 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 
 /// Prints all slices, patterns of cut links, claims and mutants, with a sentence for each.
 fn print_all(arguments: &Arguments) {
-    let more = |text: String| if arguments.verbose { text } else { String::new() };
+    let if_verbose = |text: String| if arguments.verbose { text } else { String::new() };
+
     let first = slices::first();
-    let (deep, mut others, mut rest) = (slices::larger(), slices::regular(), slices::all());
+    let deep = slices::larger();
+    let mut others = slices::regular();
+    let mut rest = slices::all();
     rest.retain(|slice| deep.iter().chain(&others).all(|it| it.name != slice.name));
     others.retain(|slice| first.iter().all(|it| it.name != slice.name));
+
     for (mut chosen, title) in [
         (
             first,
@@ -65,24 +69,30 @@ fn print_all(arguments: &Arguments) {
         (rest, "OTHER SLICES: the ones above cover what these would check. They run only by name"),
     ] {
         chosen.sort_by_key(|slice| slice.name);
-        let about = |it: &Slice| it.about.to_owned() + &more(format!("\n{}", it.bounds()));
+        let about = |it: &Slice| it.about.to_owned() + &if_verbose(format!("\n{}", it.bounds()));
         print(title, chosen.iter().map(|it| [it.name.to_owned(), about(it)]));
     }
-    let about = |it: &OneServerCheck| it.about.to_owned() + &more(format!("\n{}", it.bounds()));
+
+    let about =
+        |it: &OneServerCheck| it.about.to_owned() + &if_verbose(format!("\n{}", it.bounds()));
     print(
         "ONE SERVER against every kind of input: `check one-server` runs all but the `-more`",
         quorate_checker::one_server::all().iter().map(|it| [it.name.to_owned(), about(it)]),
     );
+
     let patterns = PATTERNS.iter();
     print(
         "CUT LINKS: `quorate-model check NAME` shows which protections keep a cluster working",
         patterns.map(|it| [format!("links/{}", it.name), it.about.to_owned()]),
     );
+
     print(
         "CLAIMS: properties that must always hold. `quorate-model claims NAME` explains one",
         Claim::ALL.map(|claim| [claim.name().to_owned(), claim.entry().sentence.to_owned()]),
     );
-    let bugs = |it: &Mutation| more(format!("\nAs in {}. {} catches it.", it.bugs(), it.killer()));
+
+    let bugs =
+        |it: &Mutation| if_verbose(format!("\nAs in {}. {} catches it.", it.bugs(), it.killer()));
     let about = |it: &Mutation| match ACTOR_BUGS.iter().find(|(_, mutation)| mutation == it) {
         Some((bug, _)) => format!("{} The actor model calls it {bug}.", it.about()),
         None => it.about().to_owned(),
@@ -91,6 +101,7 @@ fn print_all(arguments: &Arguments) {
         "MUTANTS: the specification with one rule broken. `quorate-model mutants NAME` runs one",
         Mutation::ALL.iter().map(|it| [it.name().to_owned(), about(it) + &bugs(it)]),
     );
+
     if arguments.verbose {
         print(
             "BUGS WITHOUT A MUTANT: no single rule could be broken this way. \
@@ -98,6 +109,7 @@ fn print_all(arguments: &Arguments) {
             EXEMPT.iter().map(|(bugs, why)| [bugs.join(" "), (*why).to_owned()]),
         );
     }
+
     say!("The hash of this model is {MODEL}.");
     say!("The hash of this specification is {SPECIFICATION}. Each recorded result names its own.");
 }

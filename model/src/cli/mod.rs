@@ -46,7 +46,7 @@ use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::error::ErrorKind as Wrong;
+use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
@@ -55,7 +55,7 @@ use quorate_testbed::rules::mutants::{self as catalogue, Mutation};
 use quorate_testbed::server::narrate::counted;
 use serde::Serialize;
 
-use interruption::Patience;
+use interruption::OnInterrupt;
 use text::{folded, grouped, spinner, table};
 
 // A higher exit code is more serious, so `max` combines two of them.
@@ -87,6 +87,7 @@ impl fmt::Display for Invocation {
         if std::env::var_os("CARGO_PKG_NAME").is_some_and(|name| name == "quorate-model") {
             return f.write_str("cargo run --release -p quorate-model --");
         }
+
         let path = std::env::args_os().next().and_then(|path| path.into_string().ok());
         let is_plain = |c: char| c.is_alphanumeric() || "/\\:._-".contains(c);
         f.write_str(
@@ -154,17 +155,19 @@ pub(crate) fn run() -> ExitCode {
         Ok(arguments) => arguments.command,
         Err(error) => return refuse(&error),
     };
+
     match &command {
-        ModelCommand::Check(_) => interruption::watch(Patience::UntilVerdict),
+        ModelCommand::Check(_) => interruption::watch(OnInterrupt::AwaitVerdict),
         ModelCommand::Mutants(_)
         | ModelCommand::Claims(_)
         | ModelCommand::Record(_)
         | ModelCommand::Coverage(_)
         | ModelCommand::Proof(_) => {
-            interruption::watch(Patience::None);
+            interruption::watch(OnInterrupt::Exit);
         }
         _ => {}
     }
+
     let result = match command {
         ModelCommand::Check(arguments) => check::run(arguments),
         ModelCommand::List(arguments) => list::run(&arguments),
@@ -179,6 +182,7 @@ pub(crate) fn run() -> ExitCode {
         ModelCommand::Completions(arguments) => shell::completions(&arguments),
         ModelCommand::Man => shell::man(),
     };
+
     match result {
         Ok(code) => ExitCode::from(code),
         Err(usage) => usage.exit(),
@@ -201,27 +205,32 @@ fn note(text: &str) {
 /// Prints why a command line is invalid, in one line. Help and version are printed unchanged.
 fn refuse(error: &clap::Error) -> ExitCode {
     match error.kind() {
-        Wrong::DisplayHelp | Wrong::DisplayVersion => {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             say!("{}", error.to_string().trim_end());
             ExitCode::from(AS_DECLARED)
         }
-        Wrong::MissingSubcommand | Wrong::DisplayHelpOnMissingArgumentOrSubcommand => {
+        ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             let commands = "check, list, mutants, claims, coverage, proof, explore, lab or math";
             Usage(format!("a command is missing. Choose {commands}; --help explains them")).exit()
         }
-        _ => {
-            let text = error.to_string();
-            let told = |line: &&str| !line.starts_with("Usage:") && !line.starts_with("For more");
-            // Every argument that is not an option is a name here. Clap's tip to quote the argument
-            // would not help.
-            let helps = |line: &&str| !line.is_empty() && !line.starts_with("tip: to pass");
-            let lines = text.lines().map(str::trim).take_while(told).filter(helps);
-            let lines: Vec<&str> = lines.collect();
-            let line = lines.join("; ").replace(":; ", ": ");
-            let line = line.strip_prefix("error: ").unwrap_or(&line);
-            Usage(format!("{line}; --help says more")).exit()
-        }
+        _ => Usage(format!("{}; --help says more", in_one_line(error))).exit(),
     }
+}
+
+/// Clap's message, without the usage that follows it.
+fn in_one_line(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let lines: Vec<&str> = text
+        .lines()
+        .map(str::trim)
+        .take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"))
+        // Every argument that is not an option is a name here. Clap's tip to quote the argument
+        // would not help.
+        .filter(|line| !line.is_empty() && !line.starts_with("tip: to pass"))
+        .collect();
+
+    let line = lines.join("; ").replace(":; ", ": ");
+    line.strip_prefix("error: ").unwrap_or(&line).to_owned()
 }
 
 /// The requested number of threads, or one for each core.
@@ -246,6 +255,7 @@ fn writable(path: &Option<PathBuf>) -> Result<(), Usage> {
         let twice = "standard output takes one document: name a file for --json or --export";
         return if text::reserve_output() { Ok(()) } else { Err(Usage(twice.to_owned())) };
     }
+
     let existed = path.exists();
     let opened = OpenOptions::new().create(true).append(true).open(path);
     opened.map(|_| ()).map_err(|error| cannot_write(path, &error))?;
@@ -312,6 +322,8 @@ fn suggestion(name: &str, known: &[&str]) -> String {
     let length = name.chars().count();
     let distance = |other: &str| strsim::levenshtein(&name.to_lowercase(), &other.to_lowercase());
     let near = known.iter().min_by_key(|other| distance(other));
+
+    // Two names are similar if at most a third of the longer one differs.
     let near = near.filter(|near| 3 * distance(near) <= length.max(near.chars().count()));
     near.map_or(String::new(), |near| format!("did you mean {near}? "))
 }

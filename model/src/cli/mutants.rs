@@ -39,12 +39,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let chosen = choose(&arguments.names)?;
     writable(&arguments.json)?;
     writable(&arguments.record)?;
+
     let columns = columns(&chosen);
     columns.print_header();
     let killed = kill_all(threads(None), &chosen, |run| print(&columns, run, arguments.verbose));
     if !arguments.names.is_empty() {
         killed.iter().for_each(print_trace);
     }
+
     let report =
         CheckReport { mutants: killed.iter().map(Into::into).collect(), ..CheckReport::default() };
     write_report(&arguments.json, &report)?;
@@ -61,7 +63,8 @@ pub(super) fn scenarios(killed: &[Killed]) -> String {
 
 /// The mutant's counterexample as a text that can be replayed.
 fn scenario(run: &Killed) -> Option<String> {
-    let (slice, trace) = (run.slice?, run.trace.as_ref()?);
+    let slice = run.slice?;
+    let trace = run.trace.as_ref()?;
     Some(Regression::of(&slice, Some(run.mutation), run.mutation.killer(), trace).to_string())
 }
 
@@ -71,9 +74,11 @@ pub(super) fn conclude(killed: &[Killed]) -> u8 {
     let caught = counted(killed.len() - survivors.len(), "mutant");
     say!("\n{caught} caught, {} survived", survivors.len());
     for run in &survivors {
-        let (name, slices) = (run.mutation.name(), run.mutation.slices().join(", "));
+        let name = run.mutation.name();
+        let slices = run.mutation.slices().join(", ");
         say_folded!("{name} survives {slices}: {}", run.mutation.about());
     }
+
     let mut code = if survivors.is_empty() { AS_DECLARED } else { VIOLATED };
     for run in killed.iter().filter(|run| run.trace.is_some()) {
         let breaks = run.besides.contains(Claim::Refines);
@@ -133,7 +138,9 @@ fn print(columns: &Columns<5>, run: &Killed, verbose: bool) {
         format!("{:.2}", run.seconds),
     ]);
     if verbose {
-        let (about, bugs, states) = (mutation.about(), mutation.bugs(), grouped(run.unique as u64));
+        let about = mutation.about();
+        let bugs = mutation.bugs();
+        let states = grouped(run.unique as u64);
         say_folded!("   {about}\n   As in {bugs}. The search took {states} states.");
     }
 }
@@ -142,6 +149,7 @@ fn print_trace(run: &Killed) {
     let (Some(slice), Some(trace)) = (run.slice, &run.trace) else { return };
     let model = SliceModel::new(slice, Guards::broken(run.mutation));
     let text = narrate::trace(&model, trace, run.mutation.killer());
-    let (name, about) = (run.mutation.name(), run.mutation.about());
+    let name = run.mutation.name();
+    let about = run.mutation.about();
     say_folded!("\n{name}: {about}\n{text}");
 }

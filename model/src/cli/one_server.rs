@@ -95,37 +95,24 @@ impl OneServerQuestion {
         if !checks.is_empty() {
             columns.print_header();
         }
+
         let bar = spinner();
-        let print = |it: &OneServerResult| {
-            let (name, verdict) = (it.check.name.to_owned(), it.verdict().to_owned());
-            columns.print([
-                name,
-                verdict,
-                grouped(it.states),
-                grouped(it.steps),
-                format!("{:.1}", it.seconds),
-            ]);
-            if verbose {
-                say_folded!("   {}", it.check.bounds());
-                let happened = Some(it.happened()).filter(|all| !all.is_empty());
-                happened.inspect(|all| {
-                    say_folded!("   Seen in some run: the server {}.", all.join(", "))
-                });
-            }
-        };
         let check = |check: &OneServerCheck| {
             bar.set_message(check.name);
             self.answer(check)
         };
-        in_parallel(threads, checks, check, |result| bar.suspend(|| print(result)))
+        in_parallel(threads, checks, check, |result| {
+            bar.suspend(|| print_row(&columns, result, verbose))
+        })
     }
 
     /// What is unexpected about this result.
     fn complaint(self, result: &OneServerResult) -> Option<String> {
-        let (states, pinned) = (result.states, result.check.pinned);
+        let states = result.states;
+        let pinned = result.check.pinned;
         if let Some(run) = &result.violation {
-            let (claim, steps) =
-                (run.failure(run.findings[0].claim), counted(run.steps.len() - 1, "step"));
+            let claim = run.failure(run.findings[0].claim);
+            let steps = counted(run.steps.len() - 1, "step");
             Some(format!("is VIOLATED: {claim} fails after {steps}"))
         } else if result.has_outgrown() {
             Some(format!(
@@ -136,10 +123,11 @@ impl OneServerQuestion {
                 "is INCOMPLETE: {}",
                 interruption::cause().unwrap_or("it has reached its time limit")
             ))
+        } else if states != pinned && self.mutation.is_none() {
+            // The count is pinned only for the sound rules: a mutant has states of its own.
+            Some(format!("has {states} unique states, but {pinned} are pinned"))
         } else {
-            // A mutant has states of its own.
-            let differs = states != pinned && self.mutation.is_none();
-            differs.then(|| format!("has {states} unique states, but {pinned} are pinned"))
+            None
         }
     }
 
@@ -147,15 +135,9 @@ impl OneServerQuestion {
     pub(super) fn conclude(self, results: &[OneServerResult]) -> u8 {
         say!("");
         if let Some((check, run)) = shortest(results) {
-            let mut claim = run.failure(run.findings[0].claim);
-            claim[..1].make_ascii_uppercase();
-            say_folded!("{claim} fails in {}:", check.name);
-            say!("{}\n\nSee it in a browser:", folded(&self.walk(check, run).narration()));
-            let mutant = self.mutation.map(|it| format!(" --mutant {}", it.name()));
-            let only = self.claim.map(|claim| format!(" --claim {claim}"));
-            let options = mutant.unwrap_or_default() + &only.unwrap_or_default();
-            say!("{PROGRAM} explore {}{options} --steps {}\n", check.name, joined(&run.route, ","));
+            self.print_violation(check, run);
         }
+
         let mut code = AS_DECLARED;
         for result in results {
             if let Some(complaint) = self.complaint(result) {
@@ -166,6 +148,7 @@ impl OneServerQuestion {
         if code != AS_DECLARED {
             return code;
         }
+
         let is_whole =
             one_server::first().iter().all(|it| results.iter().any(|r| r.check.name == it.name));
         let missing = OneServerResult::never_happened(results);
@@ -176,17 +159,35 @@ impl OneServerQuestion {
             );
             return VIOLATED;
         }
+
+        self.print_success(results, is_whole);
+        AS_DECLARED
+    }
+
+    /// Prints the run, and the command that opens it.
+    fn print_violation(self, check: &OneServerCheck, run: &OneServerRun) {
+        let mut claim = run.failure(run.findings[0].claim);
+        claim[..1].make_ascii_uppercase();
+        say_folded!("{claim} fails in {}:", check.name);
+        say!("{}\n\nSee it in a browser:", folded(&self.walk(check, run).narration()));
+
+        let mutant = self.mutation.map(|it| format!(" --mutant {}", it.name()));
+        let only = self.claim.map(|claim| format!(" --claim {claim}"));
+        let options = mutant.unwrap_or_default() + &only.unwrap_or_default();
+        say!("{PROGRAM} explore {}{options} --steps {}\n", check.name, joined(&run.route, ","));
+    }
+
+    fn print_success(self, results: &[OneServerResult], is_whole: bool) {
         let steps = grouped(results.iter().map(|result| result.steps).sum());
         say!("{} as expected: {steps} inputs judged", counted(results.len(), "one-server check"));
-        say_folded!(
-            "{}",
-            match is_whole {
-                true =>
-                    "This holds for each server, in clusters of up to seven, within the bounds that -v prints.",
-                false =>
-                    "Each check takes only some kinds of input. -v lists them, and what has happened.",
-            }
-        );
+
+        let scope = if is_whole {
+            "This holds for each server, in clusters of up to seven, within the bounds that -v prints."
+        } else {
+            "Each check takes only some kinds of input. -v lists them, and what has happened."
+        };
+        say_folded!("{scope}");
+
         if let Some(name) = self.mutation.map(Mutation::name) {
             let what = self
                 .claim
@@ -195,7 +196,6 @@ impl OneServerQuestion {
                 "Warning: {name} {what} here. `quorate-model check one-server --mutant {name}` tries all checks and claims."
             );
         }
-        code
     }
 
     /// The results for `--json`.
@@ -236,6 +236,7 @@ impl OneServerQuestion {
                 "--steps belong to a single check: name it, as `check` prints it".to_owned(),
             ));
         };
+
         let rules = Guards::of(self.mutation).as_in(release);
         let run = OneServerRun::follow(check, &rules, self.claims(), route).map_err(|at| {
             let advice = "copy the whole command that `check` prints";
@@ -247,6 +248,7 @@ impl OneServerQuestion {
     /// The first violation in the checks of this name.
     pub(super) fn find(self, name: &str) -> Result<OneServerWalk, Usage> {
         let checks = named(name)?;
+
         let bar = spinner();
         let mut is_incomplete = false;
         for check in &checks {
@@ -257,14 +259,33 @@ impl OneServerQuestion {
                 return Ok(self.walk(check, run));
             }
         }
-        Err(Usage(match is_incomplete {
-            true => {
-                format!("{name} is incomplete, and has found no violation: `check` says why")
-            }
-            false => format!(
+
+        let why = if is_incomplete {
+            format!("{name} is incomplete, and has found no violation: `check` says why")
+        } else {
+            format!(
                 "no claim fails in {name}, so there is no run to show: choose a --mutant that it catches"
-            ),
-        }))
+            )
+        };
+        Err(Usage(why))
+    }
+}
+
+fn print_row(columns: &Columns<5>, result: &OneServerResult, verbose: bool) {
+    columns.print([
+        result.check.name.to_owned(),
+        result.verdict().to_owned(),
+        grouped(result.states),
+        grouped(result.steps),
+        format!("{:.1}", result.seconds),
+    ]);
+
+    if verbose {
+        say_folded!("   {}", result.check.bounds());
+        let happened = result.happened();
+        if !happened.is_empty() {
+            say_folded!("   Seen in some run: the server {}.", happened.join(", "));
+        }
     }
 }
 

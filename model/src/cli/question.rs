@@ -56,16 +56,20 @@ impl Question<'_> {
     /// The answer of the direct model.
     pub(super) fn of_slices(&self) -> Result<Answer, Usage> {
         let names = self.mutation.map_or(&[DEFAULT][..], Mutation::slices);
-        let named = || names.iter().filter_map(|name| slices::named(name)).collect();
-        let slices: Vec<Slice> = self.slice.map_or_else(named, |slice| vec![slice]);
+        let slices: Vec<Slice> = match self.slice {
+            Some(slice) => vec![slice],
+            None => names.iter().filter_map(|name| slices::named(name)).collect(),
+        };
         let first = SliceWalk::as_in(slices[0], self.mutation, self.release);
         let wanted = self.wanted(&slices[0])?;
+
         if let Some(route) = self.steps {
             return self.along(first, wanted, route);
         }
         if !self.is_search() {
             return Ok(Answer::Start(first));
         }
+
         let mut is_whole = true;
         let search = |slice: &Slice| {
             let walk = SliceWalk::of(*slice, self.mutation);
@@ -84,11 +88,12 @@ impl Question<'_> {
             let found = Counterexample::along(walk, wanted, trace);
             return Ok(Answer::Violation(found.expect("a wanted claim is false")));
         }
+
         // Up to release 4, this claim also failed where cut links prevented a transfer.
-        match self.claim.filter(|it| *it == Claim::TransferProgress && trace.end().budget.cut != 0)
-        {
-            Some(claim) => say_folded!("{}", corrected(claim)),
-            None => self.expects_no_violation()?,
+        if self.claim == Some(Claim::TransferProgress) && trace.end().budget.cut != 0 {
+            say_folded!("{}", corrected(Claim::TransferProgress));
+        } else {
+            self.expects_no_violation()?;
         }
         Ok(Answer::Run(walk.starting_at(trace.initial.clone()), trace))
     }
@@ -100,32 +105,43 @@ impl Question<'_> {
         let walk = |slice: &Slice| {
             ActorWalk::as_in(slice, self.mutation, self.release).ok_or_else(|| no_actors(slice))
         };
+
         if let Some(route) = self.steps {
-            let (mut walk, wanted) = (walk(&family[0])?, self.wanted(&family[0])?);
-            let way = walk.follow(route).map_err(no_such_step)?;
-            walk.show(&way, wanted);
-            let claim = walk.broken(&way, wanted);
-            claim.map_or_else(|| self.expects_no_violation(), |_| Ok(()))?;
-            return Ok((walk, Some((way, claim))));
+            let mut walk = walk(&family[0])?;
+            let wanted = self.wanted(&family[0])?;
+            let trace = walk.follow(route).map_err(no_such_step)?;
+            walk.show(&trace, wanted);
+            let claim = walk.broken(&trace, wanted);
+            if claim.is_none() {
+                self.expects_no_violation()?;
+            }
+            return Ok((walk, Some((trace, claim))));
         }
+
         if !self.is_search() {
             return Ok((walk(&family[0])?, None));
         }
+
         let checks = |slice: &&Slice| self.claim.is_none_or(|claim| slice.claims.contains(claim));
         if !family.iter().any(|slice| checks(&slice)) {
+            // This returns the error for a claim that is not checked.
             self.wanted(&family[0])?;
         }
+
         for slice in family.iter().filter(checks) {
-            let (mut walk, wanted) = (walk(slice)?, self.wanted(slice)?);
-            if let Some(way) = searched(|| walk.find_counterexample(wanted)) {
-                let claim = walk.broken(&way, wanted);
-                return Ok((walk, Some((way, claim))));
+            let mut walk = walk(slice)?;
+            let wanted = self.wanted(slice)?;
+            if let Some(trace) = searched(|| walk.find_counterexample(wanted)) {
+                let claim = walk.broken(&trace, wanted);
+                return Ok((walk, Some((trace, claim))));
             }
         }
+
         let is_whole = family.iter().all(|it| it.pinned.is_some_and(|it| it < TRACE_LIMIT as u64));
         if self.claim.is_some() {
             return Err(self.nothing_fails(&family, is_whole));
         }
+
         let most = grouped(TRACE_LIMIT as u64);
         say_folded!(
             "No claim fails in {name} with actors, in a search of up to {most} states. The Explorer opens at the start.\n"
@@ -147,6 +163,7 @@ impl Question<'_> {
                 _ => slice.claims,
             });
         };
+
         if !slice.claims.contains(claim) {
             let advice = format!("`quorate-model claims {claim}` shows where it is");
             return Err(Usage(format!("{claim} is not checked in slice {}; {advice}", slice.name)));
@@ -156,8 +173,10 @@ impl Question<'_> {
 
     /// Steps that break no claim are fine, unless the arguments say which claim they break.
     fn expects_no_violation(&self) -> Result<(), Usage> {
-        let outdated = |claim| Usage(format!("{claim} holds after these steps: {OUTDATED}"));
-        self.claim.map(outdated).map_or(Ok(()), Err)
+        match self.claim {
+            Some(claim) => Err(Usage(format!("{claim} holds after these steps: {OUTDATED}"))),
+            None => Ok(()),
+        }
     }
 
     fn nothing_fails(&self, slices: &[Slice], is_whole: bool) -> Usage {

@@ -26,6 +26,9 @@ const LEDGER: &str = "CLAIMS.md";
 /// The pages that quote the counts of slices.
 const PAGES: [&str; 2] = ["README.md", "docs/audit/one-claim.md"];
 
+/// A smaller number on a page may mean something else than a count of states.
+const LEAST_QUOTED_COUNT: u64 = 10_000;
+
 #[derive(clap::Args)]
 pub(super) struct Arguments {
     /// Record only these slices and one-server checks (default: all but the deep slices, and the mutants)
@@ -42,17 +45,19 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let threads = threads(arguments.threads);
     let (slices, servers) = chosen(&arguments.names)?;
     let mut files = RecordedFiles::read()?;
+
     let check = if arguments.names.is_empty() { CatalogueRun::whole } else { CatalogueRun::part };
     let mut code = files.accept(check(&slices, &servers, threads))?;
+    if !arguments.deep {
+        return Ok(code);
+    }
+
     // Each deep slice is saved by itself, so an interruption loses only one.
-    for slice in slices::larger().into_iter().filter(|_| arguments.deep) {
+    for slice in slices::larger() {
         let is_present = files.record.deep.of(slice.name).is_some_and(|it| it.is_present(&slice));
         if code == AS_DECLARED && !is_present {
-            code = files.accept(CatalogueRun::part(
-                &[Slice { pinned: None, ..slice }],
-                &[],
-                threads,
-            ))?;
+            let unpinned = Slice { pinned: None, ..slice };
+            code = files.accept(CatalogueRun::part(&[unpinned], &[], threads))?;
         }
     }
     Ok(code)
@@ -60,18 +65,22 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 
 /// The checks to run, without their counts.
 fn chosen(names: &[String]) -> Result<(Vec<Slice>, Vec<OneServerCheck>), Usage> {
-    let (mut slices, mut servers) = (Vec::new(), Vec::new());
+    let mut slices = Vec::new();
+    let mut servers = Vec::new();
     if names.is_empty() {
         // The slices that run only by name have counts too.
         slices.extend(slices::all().into_iter().filter(|slice| !slice.deep));
         servers = servers::all();
     }
+
     for name in names {
-        match one_server::is_named(name) {
-            true => servers.extend(one_server::named(name)?),
-            false => slices.push(slice_named(name)?),
+        if one_server::is_named(name) {
+            servers.extend(one_server::named(name)?);
+        } else {
+            slices.push(slice_named(name)?);
         }
     }
+
     slices.iter_mut().for_each(|slice| slice.pinned = None);
     servers.iter_mut().for_each(|check| check.pinned = 0);
     Ok((slices, servers))
@@ -93,12 +102,14 @@ impl RecordedFiles {
 
     /// Writes the files if every verdict is both the declared and the recorded one. Returns the exit code.
     fn accept(&mut self, mut run: CatalogueRun) -> Result<u8, Usage> {
+        // A new count is no unexpected result here.
         run.servers.iter_mut().for_each(|result| result.check.pinned = result.states);
         let code = run.conclude().max(self.take_results(&run));
         if code != AS_DECLARED {
             say!("Only counts may change, so nothing of this run was recorded");
             return Ok(code);
         }
+
         let before = self.counts.clone();
         self.take_counts(&run);
         for path in PAGES {
@@ -106,6 +117,7 @@ impl RecordedFiles {
                 write(path, &with_new_counts(page, &before, &self.counts))?;
             }
         }
+
         write(COUNTS, &self.counts)?;
         write(RESULTS, &self.record.results.text())?;
         write(DEEP, &self.record.deep.text())?;
@@ -122,9 +134,12 @@ impl RecordedFiles {
             let Record { results, deep } = &mut self.record;
             let (path, file) = if result.slice.deep { (DEEP, deep) } else { (RESULTS, results) };
             let fresh = RecordedResult::of(result);
+
             match file.of(&fresh.slice) {
                 Some(kept) if kept.verdict != fresh.verdict => {
-                    let (name, was, is) = (&fresh.slice, &kept.verdict, &fresh.verdict);
+                    let name = &fresh.slice;
+                    let was = &kept.verdict;
+                    let is = &fresh.verdict;
                     say_folded!(
                         "{name} was {was}, and is now {is}. If you meant that, delete its line in {path}"
                     );
@@ -141,9 +156,8 @@ impl RecordedFiles {
     fn take_counts(&mut self, run: &CatalogueRun) {
         let mut counts = counts::parse(&self.counts);
         let of_slices = run.slices.iter().map(|it| (it.slice.name, it.unique));
-        for (name, count) in
-            of_slices.chain(run.servers.iter().map(|it| (it.check.name, it.states)))
-        {
+        let of_servers = run.servers.iter().map(|it| (it.check.name, it.states));
+        for (name, count) in of_slices.chain(of_servers) {
             let before = counts.insert(name, count);
             if before != Some(count) {
                 say!(
@@ -153,6 +167,7 @@ impl RecordedFiles {
                 );
             }
         }
+
         let mut known = BTreeSet::from_iter(slices::all().iter().map(|it| it.name));
         known.extend(servers::all().iter().map(|it| it.name));
         counts.retain(|name, _| known.contains(name));
@@ -160,11 +175,14 @@ impl RecordedFiles {
     }
 }
 
-/// Replaces the counts of the slices that the page names. A small number may mean something else.
+/// Replaces the counts of the slices that the page names.
 fn with_new_counts(mut page: String, before: &str, after: &str) -> String {
     let after = counts::parse(after);
     for (name, old) in counts::parse(before) {
-        if let Some(new) = after.get(name).filter(|_| old >= 10_000 && page.contains(name)) {
+        if old >= LEAST_QUOTED_COUNT
+            && page.contains(name)
+            && let Some(new) = after.get(name)
+        {
             page = page.replace(&format!(" {} ", grouped(old)), &format!(" {} ", grouped(*new)));
         }
     }

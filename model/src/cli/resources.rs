@@ -55,8 +55,9 @@ fn size(text: &str) -> Result<u64, String> {
         "tb" => Some(1e12),
         _ => None,
     };
-    let bytes =
-        number.trim().parse().ok().zip(factor).map(|(it, factor): (f64, f64)| (it * factor) as u64);
+
+    let number: Option<f64> = number.trim().parse().ok();
+    let bytes = number.zip(factor).map(|(number, factor)| (number * factor) as u64);
     bytes.filter(|bytes| *bytes >= LEAST_MEMORY).ok_or_else(|| {
         format!(
             "give a size with its unit, such as 512MiB or 8GiB, of at least {}MiB",
@@ -80,6 +81,7 @@ impl ResourceArguments {
         self.processes.is_some_and(|count| count > 1) || self.hosts.is_some()
     }
 
+    /// Whether some option needs the project's own search, because Stateright's lacks it.
     pub(super) fn need_own_search(&self) -> bool {
         self.is_shared() || self.checkpoint.is_some()
     }
@@ -91,6 +93,7 @@ impl ResourceArguments {
         if let [slice] = slices {
             return Ok(root.join(slice.name).is_dir());
         }
+
         if root.join(format!("worker-{}", self.index.unwrap_or(0))).exists() {
             let advice = "name that slice alone, or choose another directory";
             return Err(Usage(format!(
@@ -108,27 +111,26 @@ impl ResourceArguments {
     }
 
     /// Refuses a file that the children of `--processes` could not read again.
-    pub(super) fn can_share(&self, file: Option<&Path>) -> Result<(), Usage> {
-        let is_stream = |file: &&Path| {
-            file.starts_with("/dev/fd")
-                || file.starts_with("/dev/stdin")
-                || file.exists() && !file.is_file()
-        };
-        match file.filter(is_stream).filter(|_| self.processes > Some(1)) {
-            Some(file) => Err(Usage(format!(
-                "each process reads {}: save it as a plain file",
-                file.display()
-            ))),
-            None => Ok(()),
+    pub(super) fn validate_shared_file(&self, file: Option<&Path>) -> Result<(), Usage> {
+        let Some(file) = file else { return Ok(()) };
+
+        let is_stream = file.starts_with("/dev/fd")
+            || file.starts_with("/dev/stdin")
+            || (file.exists() && !file.is_file());
+        if is_stream && self.processes.is_some_and(|count| count > 1) {
+            let file = file.display();
+            return Err(Usage(format!("each process reads {file}: save it as a plain file")));
         }
+        Ok(())
     }
 
     /// Refuses what Stateright's search of an actor model would ignore.
-    pub(super) fn fit(&self, slices: &[Slice]) -> Result<(), Usage> {
+    pub(super) fn validate_for_slices(&self, slices: &[Slice]) -> Result<(), Usage> {
         let needs_own_search = self.need_own_search();
         if needs_own_search && slices.is_empty() {
             return Err(Usage("the table of cut links has no checkpoint: name a slice".to_owned()));
         }
+
         match slices.iter().find(|slice| slice.actors && needs_own_search) {
             None => Ok(()),
             Some(Slice { name, .. }) => Err(Usage(format!(
@@ -145,11 +147,13 @@ impl ResourceArguments {
 
     /// Runs `search` with these resources. The other processes run meanwhile.
     pub(super) fn with<T>(&self, search: impl FnOnce(Resources) -> T) -> Result<T, SearchError> {
-        let (memory, checkpoint) = (self.memory, self.checkpoint.clone());
+        let memory = self.memory;
+        let checkpoint = self.checkpoint.clone();
         let resources = Resources { memory, checkpoint, ..Resources::default() };
         if !self.is_shared() {
             return Ok(search(resources));
         }
+
         #[cfg(feature = "distributed")]
         return super::workers::with(self, resources, search);
         #[cfg(not(feature = "distributed"))]
@@ -176,7 +180,7 @@ pub(super) fn refuse(error: Option<&SearchError>) -> Result<(), Usage> {
 }
 
 /// Says where a search has continued.
-pub(super) fn tell_continued(name: &str, continued: Option<(usize, f64)>) {
+pub(super) fn print_continued(name: &str, continued: Option<(usize, f64)>) {
     if let Some((depth, seconds)) = continued {
         say_folded!("{name} continued from its checkpoint at depth {depth}, after {seconds:.1} s.");
     }

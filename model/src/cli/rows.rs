@@ -14,7 +14,7 @@ use super::text::{Columns, grouped, longest};
 pub(super) struct Rows {
     columns: Columns<4>,
     verbose: bool,
-    begun: Cell<bool>,
+    has_printed_header: Cell<bool>,
 }
 
 impl Rows {
@@ -27,20 +27,22 @@ impl Rows {
             ("states", Number(11)),
             ("seconds", Number(7)),
         ]);
-        Rows { columns, verbose, begun: Cell::new(false) }
+        Rows { columns, verbose, has_printed_header: Cell::new(false) }
     }
 
     /// Prints the result, and the header before the first one.
     pub(super) fn print(&self, run: &SliceResult) {
-        if !self.begun.replace(true) {
+        if !self.has_printed_header.replace(true) {
             self.columns.print_header();
         }
+
         self.columns.print([
             run.slice.name.to_owned(),
             marked(run.verdict(), &run.slice),
             grouped(run.unique),
             format!("{:.1}", run.seconds),
         ]);
+
         if self.verbose {
             say_folded!("   {}\n   {}", run.slice.bounds(), details(run));
         } else if run.slice.is_custom() {
@@ -65,6 +67,7 @@ fn details(run: &SliceResult) -> String {
         ),
         format!("{} states including duplicates", grouped(run.generated)),
     ];
+
     parts.extend(run.depth.map(|depth| format!("depth {depth}")));
     parts.extend(run.peak_memory.map(|bytes| format!("peak memory so far {} MiB", bytes >> 20)));
     if run.shares.len() > 1 {

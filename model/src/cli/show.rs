@@ -29,7 +29,7 @@ pub(super) struct Destination<'a> {
     /// The link of an imported path. It replaces the path to the end of a recorded run.
     pub(super) link: Option<&'a str>,
     /// Whether the trace has been printed already.
-    pub(super) told: bool,
+    pub(super) is_printed: bool,
 }
 
 /// Writes a run that `check` has found, if there is a file for it.
@@ -42,6 +42,7 @@ pub(super) fn export_route(
         say!("There is no violation, so {} is not written.", path.display());
         return Ok(());
     };
+
     // `check --claim` drops the other claims, but an import has all claims of the slice.
     let slice = slice_named(slice.name)?;
     let question = Question {
@@ -60,6 +61,7 @@ pub(super) fn export_run(file: &Path, walk: OneServerWalk) -> Result<(), Usage> 
     finish(vec![walk], &actions, "The violation", &Destination::file(file)).map(|_| ())
 }
 
+/// Finds the run that the question asks for, and serves or exports it.
 pub(super) fn answer(question: &Question<'_>, actors: bool, to: &Destination) -> Result<u8, Usage> {
     let dated = question.dated(actors);
     let question = &Question {
@@ -67,6 +69,7 @@ pub(super) fn answer(question: &Question<'_>, actors: bool, to: &Destination) ->
         release: dated.as_ref().map_or(question.release, |dated| dated.release),
         ..*question
     };
+
     let to = &to.for_replay(question.release);
     let mutation = question.mutation;
     if !actors {
@@ -76,15 +79,17 @@ pub(super) fn answer(question: &Question<'_>, actors: bool, to: &Destination) ->
             Answer::Violation(found) => show(found, mutation, to),
         };
     }
-    let (walk, way) = question.of_actors()?;
-    let Some((way, claim)) = way else {
+
+    let (walk, run) = question.of_actors()?;
+    let Some((run, claim)) = run else {
         return open(if mutation.is_none() { with_tours(walk) } else { vec![walk] }, to);
     };
     let Some(claim) = claim else {
-        return finish(vec![walk], &way.actions(), "The last step", to);
+        return finish(vec![walk], &run.actions(), "The last step", to);
     };
-    to.tell(mutation, &narrate::trace(&walk.model().raft, &way.trace(walk.model()), claim));
-    finish(vec![walk], &way.actions(), "The violation", to)
+
+    to.print_trace(mutation, &narrate::trace(&walk.model().raft, &run.trace(walk.model()), claim));
+    finish(vec![walk], &run.actions(), "The violation", to)
 }
 
 impl Destination<'_> {
@@ -97,7 +102,7 @@ impl Destination<'_> {
             remote: false,
             page: Page::Quorate,
             link: None,
-            told: true,
+            is_printed: true,
         }
     }
 
@@ -115,12 +120,14 @@ impl Destination<'_> {
         walk_of: impl Fn(Option<Release>) -> Result<W, Usage>,
     ) -> Result<(Option<Release>, W), Usage> {
         let (release, walk) = recorded_walk(self.link, walk_of)?;
-        release.inspect(|release| say_folded!("{}\n", release.note()));
+        if let Some(release) = release {
+            say_folded!("{}\n", release.note());
+        }
         Ok((release, walk))
     }
 
-    pub(super) fn tell(&self, mutation: Option<Mutation>, trace: &str) {
-        if !self.told {
+    pub(super) fn print_trace(&self, mutation: Option<Mutation>, trace: &str) {
+        if !self.is_printed {
             introduce(mutation);
             say!("{}\n", folded(trace));
         }
@@ -135,7 +142,7 @@ pub(super) fn introduce(mutation: Option<Mutation>) {
 
 /// Prints the trace, then serves it or writes it to a file.
 fn show(found: Counterexample, mutation: Option<Mutation>, to: &Destination) -> Result<u8, Usage> {
-    to.tell(mutation, &narrate::trace(found.walk.model(), &found.trace, found.claim));
+    to.print_trace(mutation, &narrate::trace(found.walk.model(), &found.trace, found.claim));
     if let Some(file) = to.export.filter(|file| is_scenario(file)) {
         return write(file, found.scenario().to_string().trim_end());
     }
@@ -153,7 +160,7 @@ pub(super) fn is_scenario(file: &Path) -> bool {
 /// Serves the walks, or writes the path of the first one through these actions to a file. `end` names
 /// the path's last state.
 pub(super) fn finish<W: Walk>(
-    mut walks: Vec<W>,
+    walks: Vec<W>,
     actions: &[W::Action],
     end: &str,
     to: &Destination,
@@ -161,26 +168,47 @@ pub(super) fn finish<W: Walk>(
     let imported = to.link.map(|link| actions_of(&walks[0], link)).transpose();
     let imported = imported.map_err(|why| Usage(why.to_owned()))?;
     let actions = imported.as_deref().unwrap_or(actions);
-    let Some(file) = to.export else {
-        clean_up_at_the_end();
-        match to.page {
-            Page::Quorate => say!("{end} in the Explorer: {}", link(&walks[0], to.at, actions)),
-            Page::Stateright => {
-                let first = Arc::new(walks.remove(0));
-                let link = stateright_link(&first, to.at, actions).ok_or_else(|| {
-                    Usage("Stateright's page needs a model, and this is a single run: leave out --stateright".to_owned())
-                })?;
-                walks.insert(0, Arc::into_inner(first).expect("a link keeps no walk"));
-                say!("{end} in Stateright's Explorer: {link}");
-            }
+
+    match to.export {
+        Some(file) => export_path(walks, actions, file),
+        None => serve(walks, actions, end, to),
+    }
+}
+
+fn serve<W: Walk>(
+    mut walks: Vec<W>,
+    actions: &[W::Action],
+    end: &str,
+    to: &Destination,
+) -> Result<u8, Usage> {
+    clean_up_at_the_end();
+    match to.page {
+        Page::Quorate => say!("{end} in the Explorer: {}", link(&walks[0], to.at, actions)),
+        Page::Stateright => {
+            let first = Arc::new(walks.remove(0));
+            let why =
+                "Stateright's page needs a model, and this is a single run: leave out --stateright";
+            let link =
+                stateright_link(&first, to.at, actions).ok_or_else(|| Usage(why.to_owned()))?;
+            walks.insert(0, Arc::into_inner(first).expect("a link keeps no walk"));
+            say!("{end} in Stateright's Explorer: {link}");
         }
-        say!("Press Ctrl-C to stop.");
-        serve_all(walks, to.at, (to.page, to.remote)).map_err(|error| Usage(error.to_string()))?;
-        return Ok(AS_DECLARED);
-    };
+    }
+
+    say!("Press Ctrl-C to stop.");
+    serve_all(walks, to.at, to.page, to.remote).map_err(|error| Usage(error.to_string()))?;
+    Ok(AS_DECLARED)
+}
+
+fn export_path<W: Walk>(
+    mut walks: Vec<W>,
+    actions: &[W::Action],
+    file: &Path,
+) -> Result<u8, Usage> {
     if is_scenario(file) {
         return Err(Usage(ONLY_COUNTEREXAMPLES.to_owned()));
     }
+
     let document = export(walks.swap_remove(0), actions).expect("the path belongs to the walk");
     let document = if is_itf(file) { itf(&document) } else { document };
     let text =

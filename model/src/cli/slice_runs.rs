@@ -18,6 +18,9 @@ const REDRAW: Duration = Duration::from_millis(250);
 /// How often a check with a checkpoint writes its progress to a log.
 const LOG: Duration = Duration::from_secs(10);
 
+/// A list with this many slices for each thread counts as long.
+const SLICES_PER_THREAD: usize = 4;
+
 /// How to check slices.
 pub(super) struct SliceRuns {
     pub(super) threads: usize,
@@ -50,46 +53,65 @@ impl SliceRuns {
         slices: &[Slice],
         mut finished: impl FnMut(&SliceResult),
     ) -> Vec<SliceResult> {
-        // The pinned numbers of states say how much is left.
-        let expected = |slice: &Slice| slice.pinned.unwrap_or(0);
-        let bar = ProgressBar::new(slices.iter().map(expected).sum());
-        let known = slices.iter().all(|slice| slice.pinned.is_some());
-        let left = if known { "{percent:>3} %, {eta} left  " } else { "{spinner} " };
-        let style = ProgressStyle::with_template(&format!("{left}{{wide_msg}}"));
-        bar.set_style(style.expect("the template is well formed"));
-        let logs = bar.is_hidden() && self.resources.checkpoint.is_some();
+        let bar = progress_bar(slices);
         let (at_once, threads) =
             if self.runs_apart(slices) { (self.threads, 1) } else { (1, self.threads) };
-        let run = |(i, slice): &(usize, &Slice)| {
-            let (counted, shown) = (Cell::new(0), Cell::new(Instant::now()));
-            let count = |states: u64| {
-                bar.inc(states.saturating_sub(counted.replace(states.max(counted.get()))))
-            };
-            let progress = |progress: &SearchProgress| {
-                if shown.get().elapsed() < if logs { LOG } else { REDRAW } {
-                    return;
-                }
-                shown.set(Instant::now());
-                count(expected(slice).min(progress.states()));
-                let line = format!("{}/{} {}: {progress}", i + 1, slices.len(), slice.name);
-                if logs { eprintln!("{line}") } else { bar.set_message(line) }
-            };
-            let SliceRuns { time_limit, stateright, .. } = *self;
-            let watch = CheckOptions { threads, time_limit, stateright, progress: &progress };
-            let mut resources = self.resources.clone();
-            if let Some(directory) =
-                resources.checkpoint.as_mut().filter(|_| self.has_subdirectories)
-            {
-                directory.push(slice.name);
-            }
-            let run = check_with(**slice, Guards::of(self.mutation), &watch, &resources);
-            count(expected(slice));
-            run
-        };
+
         let numbered: Vec<_> = slices.iter().enumerate().collect();
+        let run = |(i, slice): &(usize, &Slice)| {
+            let label = format!("{}/{} {}", i + 1, slices.len(), slice.name);
+            self.check_one(slice, threads, &bar, &label)
+        };
         let checked = in_parallel(at_once, &numbered, run, |run| bar.suspend(|| finished(run)));
+
         bar.finish_and_clear();
         checked
+    }
+
+    /// Checks one slice, and moves the bar on by the slice's pinned number of states.
+    fn check_one(
+        &self,
+        slice: &Slice,
+        threads: usize,
+        bar: &ProgressBar,
+        label: &str,
+    ) -> SliceResult {
+        let expected = slice.pinned.unwrap_or(0);
+        let counted = Cell::new(0);
+        let advance_to = |states: u64| {
+            bar.inc(states.saturating_sub(counted.get()));
+            counted.set(states.max(counted.get()));
+        };
+
+        let logs = bar.is_hidden() && self.resources.checkpoint.is_some();
+        let interval = if logs { LOG } else { REDRAW };
+        let shown_at = Cell::new(Instant::now());
+        let progress = |progress: &SearchProgress| {
+            if shown_at.get().elapsed() < interval {
+                return;
+            }
+            shown_at.set(Instant::now());
+            advance_to(expected.min(progress.states()));
+            let line = format!("{label}: {progress}");
+            if logs { eprintln!("{line}") } else { bar.set_message(line) }
+        };
+
+        let SliceRuns { time_limit, stateright, .. } = *self;
+        let options = CheckOptions { threads, time_limit, stateright, progress: &progress };
+        let result =
+            check_with(*slice, Guards::of(self.mutation), &options, &self.resources_for(slice));
+        advance_to(expected);
+        result
+    }
+
+    fn resources_for(&self, slice: &Slice) -> Resources {
+        let mut resources = self.resources.clone();
+        if self.has_subdirectories
+            && let Some(directory) = &mut resources.checkpoint
+        {
+            directory.push(slice.name);
+        }
+        resources
     }
 
     /// The levels of a small slice are too narrow for several threads. So a long list gives each thread
@@ -97,6 +119,19 @@ impl SliceRuns {
     fn runs_apart(&self, slices: &[Slice]) -> bool {
         let Resources { memory, workers, .. } = &self.resources;
         let are_small = slices.iter().all(|slice| !slice.deep);
-        slices.len() >= 4 * self.threads && are_small && memory.is_none() && workers.is_none()
+        slices.len() >= SLICES_PER_THREAD * self.threads
+            && are_small
+            && memory.is_none()
+            && workers.is_none()
     }
+}
+
+/// A bar that counts states. It shows the time left if every slice has a pinned number of states.
+fn progress_bar(slices: &[Slice]) -> ProgressBar {
+    let bar = ProgressBar::new(slices.iter().filter_map(|slice| slice.pinned).sum());
+    let is_total_known = slices.iter().all(|slice| slice.pinned.is_some());
+    let left = if is_total_known { "{percent:>3} %, {eta} left  " } else { "{spinner} " };
+    let style = ProgressStyle::with_template(&format!("{left}{{wide_msg}}"));
+    bar.set_style(style.expect("the template is well formed"));
+    bar
 }

@@ -14,7 +14,7 @@ const WIDTH: u16 = 100;
 const LEAST_WIDTH: u16 = 60;
 
 /// The exit code that a shell reports for a process that SIGPIPE has ended.
-const NOBODY_READS: u8 = 141;
+const BROKEN_PIPE: u8 = 141;
 
 /// Whether a document has standard output for itself. All other lines then go to standard error.
 static RESERVED: AtomicBool = AtomicBool::new(false);
@@ -30,9 +30,10 @@ pub(super) fn print_document(text: &str) {
 
 /// Writes a line, for `say!`.
 pub(crate) fn print_line(text: fmt::Arguments<'_>) {
-    match RESERVED.load(Ordering::Relaxed) {
-        true => write_line(stderr().lock(), text),
-        false => write_line(stdout().lock(), text),
+    if RESERVED.load(Ordering::Relaxed) {
+        write_line(stderr().lock(), text);
+    } else {
+        write_line(stdout().lock(), text);
     }
 }
 
@@ -41,7 +42,7 @@ fn write_line(mut out: impl Write, text: fmt::Arguments<'_>) {
     if error.kind() != ErrorKind::BrokenPipe {
         eprintln!("quorate-model: cannot write the results: {error}");
     }
-    std::process::exit(i32::from(NOBODY_READS));
+    std::process::exit(i32::from(BROKEN_PIPE));
 }
 
 /// The number of columns of the terminal.

@@ -85,15 +85,21 @@ pub(super) fn print(run: &SliceResult, mutation: Option<Mutation>) {
     violations.sort_by_key(|violation| (!violation.shortest, violation.steps));
     let Some(first) = violations.first() else { return };
     let ClaimViolation { claim, steps, .. } = **first;
-    let opening =
-        || ClusterCheck::of(ClusterSettings::of_slice(&run.slice), mutation).opening(claim);
+
     let model = SliceModel::new(run.slice, Guards::of(mutation));
     // Stateright may report a later state, in which the claim is still false.
     let is_early = steps == 0 || !model.holds(&model.plain_initial(), claim);
-    if let Some(found) = is_early.then(opening).flatten() {
+    if is_early
+        && let Some(found) =
+            ClusterCheck::of(ClusterSettings::of_slice(&run.slice), mutation).opening(claim)
+    {
         say_folded!("\n{claim} fails in {name}. {found}\n\nSee it in a browser:");
-        return ClaimRoute::found(&found, mutation).into_iter().for_each(|it| say!("{it}\n"));
+        if let Some(command) = ClaimRoute::found(&found, mutation) {
+            say!("{command}\n");
+        }
+        return;
     }
+
     say_folded!("\n{claim} fails in {name}: {}", claim.entry().sentence);
     if !first.shortest {
         say!("There may be a shorter trace, because Stateright searches depth-first.");
@@ -103,9 +109,11 @@ pub(super) fn print(run: &SliceResult, mutation: Option<Mutation>) {
         Some(trace) => say!("{}", folded(&narrate::trace(&model, trace, claim))),
         None => say!("   the trace cannot be printed, because it exists only in the reduced model"),
     }
+
     say!("\nSee it in a browser:");
     print_command(&run.slice, mutation, first);
     say!("");
+
     for (at, violation) in violations.iter().enumerate().skip(1) {
         say!("{} fails in {name} too, after {}", violation.claim, counted(violation.steps, "step"));
         if violations[..at].iter().all(|earlier| earlier.route != violation.route) {

@@ -63,12 +63,15 @@ pub(super) struct Arguments {
 pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
     if arguments.resources.child.is_some() {
         // Its parent writes the files.
-        (arguments.json, arguments.export) = (None, None);
+        arguments.json = None;
+        arguments.export = None;
     }
     writable(&arguments.json)?;
     writable(&arguments.export)?;
+
     let plan = Plan::of(&arguments)?;
     arguments.resources.note_unused();
+
     match Results::of(&plan, &arguments)? {
         Ok(results) => print::all(&plan, &results, &arguments),
         Err(error) => resources::not_started(error),

@@ -40,19 +40,23 @@ pub(super) struct Plan {
 impl Plan {
     pub(super) fn of(arguments: &Arguments) -> Result<Plan, Usage> {
         let Arguments { cluster, resources, .. } = arguments;
-        resources.can_share(cluster.file.as_deref())?;
+        resources.validate_shared_file(cluster.file.as_deref())?;
         if arguments.names.iter().any(|name| one_server::is_named(name)) {
-            fit_one_server(arguments)?;
+            validate_for_one_server(arguments)?;
         }
+
         let plan = Plan {
             mutation: arguments.mutant.as_deref().map(mutation_named).transpose()?,
             claim: arguments.claim.as_deref().map(claim_named).transpose()?,
             time_limit: cluster.time_limit.map(Duration::from_secs),
             ..Plan::default()
         };
-        match cluster.describes() || cluster.wants_actors() || cluster.has_limits() {
-            true => plan.with_cluster(arguments),
-            false => plan.with_catalogue(arguments),
+        if cluster.is_given() {
+            plan.with_cluster(arguments)
+        } else if arguments.names.is_empty() {
+            plan.with_default_checks(arguments)
+        } else {
+            plan.with_named_checks(arguments)
         }
     }
 
@@ -62,6 +66,7 @@ impl Plan {
         OneServerQuestion { mutation: self.mutation, claim: self.claim, time_limit }
     }
 
+    /// Adds the user's own cluster.
     fn with_cluster(self, arguments: &Arguments) -> Result<Plan, Usage> {
         if arguments.all || arguments.deep || arguments.names.len() > 1 {
             let advice = "name at most one slice, and leave out --all and --deep";
@@ -70,15 +75,19 @@ impl Plan {
                 "settings and limits apply to one cluster: {advice}, or {given}"
             )));
         }
+
         let name = arguments.names.first().map(String::as_str);
         let cluster = arguments.cluster.cluster(name, self.claim)?;
         let slice = cluster.slice(self.mutation)?;
         if !slice.actors && !arguments.stateright {
             return Ok(Plan { cluster: Some(cluster), ..self });
         }
-        arguments.cluster.fit_stateright()?;
-        arguments.resources.fit(&[slice])?;
+
+        // Stateright searches this cluster, in the same way as a slice of the catalogue.
+        arguments.cluster.validate_for_stateright()?;
+        arguments.resources.validate_for_slices(&[slice])?;
         cluster.print_notes();
+
         let disruption = cluster.disruption(self.mutation).and_then(|it| it.slice().ok());
         Ok(Plan {
             slices: vec![slice],
@@ -88,51 +97,63 @@ impl Plan {
         })
     }
 
-    fn with_catalogue(mut self, arguments: &Arguments) -> Result<Plan, Usage> {
-        let (all, more) = (arguments.names.is_empty(), arguments.all || arguments.deep);
-        if all && (self.mutation.is_some() || self.claim.is_some()) {
-            let caught = self.mutation.map_or(String::new(), |mutation| {
-                format!(
-                    ". `quorate-model mutants {}` runs the slice that catches it",
-                    mutation.name()
-                )
-            });
-            return Err(Usage(format!(
-                "--mutant and --claim need something to check: {NAME_SOMETHING}{caught}"
-            )));
+    /// Adds the checks that run if the user names none.
+    fn with_default_checks(mut self, arguments: &Arguments) -> Result<Plan, Usage> {
+        if self.mutation.is_some() || self.claim.is_some() {
+            return Err(nothing_to_check(self.mutation));
         }
-        let (named, mut names) = links::choose(&arguments.names)?;
+
+        self.slices = default_slices(arguments);
+        validate_for_record(&self.slices, arguments)?;
+        if arguments.resources.is_shared() {
+            return Err(nothing_to_share());
+        }
+
+        // A record has only deep slices.
+        if arguments.record.is_some() {
+            return Ok(self);
+        }
+
         // The patterns with five servers would take a third of a first check.
-        let by_default = PATTERNS.iter().filter(|it| more || it.servers == 3);
-        self.patterns = if all { by_default.collect() } else { named };
-        // Stateright cannot run the one-server checks, and a record has only deep slices.
-        if all && !arguments.stateright && arguments.record.is_none() {
+        let wants_all = arguments.all || arguments.deep;
+        self.patterns = PATTERNS.iter().filter(|it| wants_all || it.servers == 3).collect();
+
+        // Stateright cannot run the one-server checks.
+        if !arguments.stateright {
             use quorate_checker::one_server::{all, first};
-            self.servers = if more { all() } else { first() };
+            self.servers = if wants_all { all() } else { first() };
         }
+
+        Ok(Plan { is_whole: true, ..self })
+    }
+
+    /// Adds the patterns of cut links, the one-server checks and the slices that the user has named.
+    fn with_named_checks(mut self, arguments: &Arguments) -> Result<Plan, Usage> {
+        let (patterns, mut names) = links::choose(&arguments.names)?;
+        self.patterns = patterns;
         for name in names.extract_if(.., |name| one_server::is_named(name)) {
             self.question().validated()?;
             self.servers.extend(one_server::named(&name)?);
         }
-        if !all && !self.patterns.is_empty() {
-            fit_links(arguments)?;
+        if !self.patterns.is_empty() {
+            validate_for_links(arguments)?;
         }
-        if all || !names.is_empty() {
-            self.slices = narrow(choose(&names, arguments)?, self.claim, arguments)?;
+
+        // The remaining names are those of slices.
+        if !names.is_empty() {
+            self.slices = named_slices(&names)?;
+            validate_for_record(&self.slices, arguments)?;
+            if let Some(claim) = self.claim {
+                self.slices = narrow_to_claim(self.slices, claim, arguments)?;
+            }
         }
+
         if arguments.resources.is_shared() && !self.patterns.is_empty() {
-            return Err(Usage(format!(
-                "--processes and --hosts need something to share: {NAME_SOMETHING}"
-            )));
+            return Err(nothing_to_share());
         }
-        if !all {
-            arguments.resources.fit(&self.slices)?;
-            self.note_unused(arguments);
-        }
-        if arguments.record.is_some() {
-            self.patterns.clear();
-        }
-        Ok(Plan { is_whole: all && arguments.record.is_none(), ..self })
+        arguments.resources.validate_for_slices(&self.slices)?;
+        self.note_unused(arguments);
+        Ok(self)
     }
 
     /// Names the options that none of the named checks uses.
@@ -140,6 +161,7 @@ impl Plan {
         if arguments.deep && self.slices.iter().all(|slice| !slice.deep) {
             note("--deep has no effect, because none of the named checks is a deep slice.");
         }
+
         if self.slices.is_empty() && self.servers.is_empty() {
             let options = [
                 ("--stateright", arguments.stateright),
@@ -153,13 +175,23 @@ impl Plan {
     }
 }
 
-fn fit_one_server(arguments: &Arguments) -> Result<(), Usage> {
+fn nothing_to_check(mutation: Option<Mutation>) -> Usage {
+    let advice = match mutation.map(Mutation::name) {
+        Some(name) => format!(". `quorate-model mutants {name}` runs the slice that catches it"),
+        None => String::new(),
+    };
+    Usage(format!("--mutant and --claim need something to check: {NAME_SOMETHING}{advice}"))
+}
+
+fn nothing_to_share() -> Usage {
+    Usage(format!("--processes and --hosts need something to share: {NAME_SOMETHING}"))
+}
+
+/// Refuses the options that a one-server check would ignore.
+fn validate_for_one_server(arguments: &Arguments) -> Result<(), Usage> {
     let Arguments { cluster, resources, .. } = arguments;
     one_server::refuse(&[
-        (
-            &cluster.first_given(),
-            cluster.describes() || cluster.wants_actors() || cluster.has_limits(),
-        ),
+        (&cluster.first_given(), cluster.is_given()),
         ("--stateright", arguments.stateright),
         ("--deep", arguments.deep),
         (one_server::SCENARIO, arguments.export.as_deref().is_some_and(is_scenario)),
@@ -170,25 +202,35 @@ fn fit_one_server(arguments: &Arguments) -> Result<(), Usage> {
 }
 
 /// Refuses the options that the named patterns of cut links would ignore.
-fn fit_links(arguments: &Arguments) -> Result<(), Usage> {
+fn validate_for_links(arguments: &Arguments) -> Result<(), Usage> {
     let options = [
         ("--mutant", arguments.mutant.is_some()),
         ("--claim", arguments.claim.is_some()),
         ("--record", arguments.record.is_some()),
     ];
-    options.iter().find(|(_, given)| *given).map_or(Ok(()), |(option, _)| {
-        Err(Usage(format!("{option} applies to slices, not to cut links: leave one of them out")))
-    })
+    let Some((option, _)) = options.iter().find(|(_, given)| *given) else { return Ok(()) };
+    Err(Usage(format!("{option} applies to slices, not to cut links: leave one of them out")))
 }
 
-fn choose(names: &[String], arguments: &Arguments) -> Result<Vec<Slice>, Usage> {
-    if names.is_empty() {
-        return Ok(match (arguments.deep, arguments.all) {
-            (true, _) => [slices::regular(), slices::larger()].concat(),
-            (false, true) => slices::regular(),
-            (false, false) => slices::first(),
-        });
+fn validate_for_record(slices: &[Slice], arguments: &Arguments) -> Result<(), Usage> {
+    if arguments.record.is_some() && slices.iter().all(|slice| !slice.deep) {
+        let advice = "name one of those that `quorate-model list` shows under DEEP SLICES, or none";
+        return Err(Usage(format!("--record checks only deep slices: {advice}")));
     }
+    Ok(())
+}
+
+fn default_slices(arguments: &Arguments) -> Vec<Slice> {
+    if arguments.deep {
+        [slices::regular(), slices::larger()].concat()
+    } else if arguments.all {
+        slices::regular()
+    } else {
+        slices::first()
+    }
+}
+
+fn named_slices(names: &[String]) -> Result<Vec<Slice>, Usage> {
     let known: Vec<&str> = slices::all().iter().map(|slice| slice.name).collect();
     let mut chosen = Vec::new();
     for name in names {
@@ -201,33 +243,31 @@ fn choose(names: &[String], arguments: &Arguments) -> Result<Vec<Slice>, Usage> 
     Ok(chosen)
 }
 
-/// Keeps what `--claim` asks for.
-fn narrow(
+/// Keeps the slices that check this claim, and drops their other claims.
+fn narrow_to_claim(
     mut chosen: Vec<Slice>,
-    claim: Option<Claim>,
+    claim: Claim,
     arguments: &Arguments,
 ) -> Result<Vec<Slice>, Usage> {
-    if arguments.record.is_some() && chosen.iter().all(|slice| !slice.deep) {
-        let advice = "name one of those that `quorate-model list` shows under DEEP SLICES, or none";
-        return Err(Usage(format!("--record checks only deep slices: {advice}")));
-    }
-    let Some(claim) = claim else { return Ok(chosen) };
     chosen.retain(|slice| slice.claims.contains(claim));
     if chosen.is_empty() {
-        let (names, advice) = (
-            arguments.names.join(", "),
-            format!("`quorate-model claims {claim}` shows where it is"),
-        );
+        let names = arguments.names.join(", ");
+        let advice = format!("`quorate-model claims {claim}` shows where it is");
         return Err(Usage(format!("{claim} is not checked in {names}; {advice}")));
     }
-    let alone = |slice: Slice| {
-        let other = matches!(slice.declared, Declared::Violated(it) if it != claim);
-        let declared = if other { Declared::Exhausted } else { slice.declared };
+
+    for slice in &mut chosen {
+        slice.claims = ClaimSet::of(&[claim]);
+
         // A mutant has states of its own, and a search ends when its only claim has failed.
-        let pinned = slice
-            .pinned
-            .filter(|_| arguments.mutant.is_none() && slice.declared == Declared::Exhausted);
-        Slice { claims: ClaimSet::of(&[claim]), declared, pinned, ..slice }
-    };
-    Ok(chosen.into_iter().map(alone).collect())
+        if arguments.mutant.is_some() || slice.declared != Declared::Exhausted {
+            slice.pinned = None;
+        }
+
+        // The search no longer looks for the expected violation of another claim.
+        if matches!(slice.declared, Declared::Violated(other) if other != claim) {
+            slice.declared = Declared::Exhausted;
+        }
+    }
+    Ok(chosen)
 }

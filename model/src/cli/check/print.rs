@@ -13,7 +13,7 @@ use quorate_testbed::rules::mutants::Mutation;
 use super::Arguments;
 use super::plan::Plan;
 use super::results::Results;
-use crate::cli::conclusion::{conclude, conclude_coverage, enumerate};
+use crate::cli::conclusion::{check_majorities, conclude, conclude_coverage};
 use crate::cli::show::{export_route, export_run, is_scenario};
 use crate::cli::traces::{self, ClaimRoute};
 use crate::cli::{
@@ -34,35 +34,56 @@ struct WholeReport<'a> {
     not_run: usize,
 }
 
+impl<'a> WholeReport<'a> {
+    fn of(plan: &Plan, results: &'a Results) -> Self {
+        let report = CheckReport {
+            cluster: results.cluster.as_ref().map(Into::into),
+            slices: results.slices.iter().map(Into::into).collect(),
+            links: results.cells.iter().map(Into::into).collect(),
+            ..CheckReport::default()
+        };
+        WholeReport {
+            report,
+            one_server: plan.question().rows(&results.servers),
+            review: results.review.as_ref(),
+            interrupted: interrupted(),
+            not_run: results.not_run,
+        }
+    }
+}
+
+/// Prints the results and writes the files. Returns the exit code.
 pub(super) fn all(plan: &Plan, results: &Results, arguments: &Arguments) -> Result<u8, Usage> {
-    let Results { cluster, slices, servers, cells, not_run, .. } = results;
-    let report = CheckReport {
-        cluster: cluster.as_ref().map(Into::into),
-        slices: slices.iter().map(Into::into).collect(),
-        links: cells.iter().map(Into::into).collect(),
-        ..CheckReport::default()
-    };
-    let (one_server, review) = (plan.question().rows(servers), results.review.as_ref());
-    let report =
-        WholeReport { report, one_server, review, interrupted: interrupted(), not_run: *not_run };
+    let Results { cluster, slices, servers, cells, .. } = results;
+    let report = WholeReport::of(plan, results);
+
     let code = match cluster {
-        Some(outcome) => of_cluster(outcome, plan.mutation, arguments.verbose),
-        None => of_catalogue(plan, results, arguments),
+        Some(outcome) => conclude_cluster(outcome, plan.mutation, arguments.verbose),
+        None => conclude_catalogue(plan, results, arguments),
     };
-    let review = cluster.as_ref().map_or(review, |outcome| outcome.review().0);
-    if let Some(review) = review.filter(|_| arguments.verbose) {
+
+    let review = match cluster {
+        Some(outcome) => outcome.review().0,
+        None => results.review.as_ref(),
+    };
+    if arguments.verbose
+        && let Some(review) = review
+    {
         say_folded!("At stake: {}", review.at_stake.join(", "));
         say_folded!("Not at stake: {}", review.not_at_stake.join(", "));
     }
+
     write_report(&arguments.json, &report)?;
     export(plan, results, arguments)?;
+
     // A one-server check that a mutant passes has not met the broken rule, or not its harm.
-    let warns = review.is_some_and(|it| !it.warnings.is_empty())
-        || plan.mutation.is_some() && !servers.is_empty();
-    if arguments.strict && warns && code == AS_DECLARED {
+    let has_passed_mutant = plan.mutation.is_some() && !servers.is_empty();
+    let has_warnings = review.is_some_and(|it| !it.warnings.is_empty());
+    if arguments.strict && code == AS_DECLARED && (has_warnings || has_passed_mutant) {
         say!("--strict: the check fails, because something that you asked for never happened.");
         return Ok(VIOLATED);
     }
+
     if plan.is_whole {
         say!("\n{}", overall(code, slices.len() + servers.len() + cells.len()));
     }
@@ -82,18 +103,20 @@ fn overall(code: u8, checks: usize) -> String {
     }
 }
 
-fn of_cluster(outcome: &CheckOutcome, mutation: Option<Mutation>, verbose: bool) -> u8 {
-    resources::tell_continued("The check", outcome.continued());
+fn conclude_cluster(outcome: &CheckOutcome, mutation: Option<Mutation>, verbose: bool) -> u8 {
+    resources::print_continued("The check", outcome.continued());
     if let Some(mutation) = mutation {
         say_folded!("{}: {}", mutation.name(), mutation.about());
     }
     say_folded!("{}", if verbose { format!("{outcome:#}") } else { outcome.to_string() });
+
     if let Some(found) = outcome.violation().and_then(|it| ClaimRoute::found(it, mutation)) {
         if Benign::CLAIMS.contains(found.claim) {
             say!("This claim is about progress. --skip progress checks safety alone.");
         }
         say!("\nSee it in a browser:\n{found}");
     }
+
     match outcome.details().1 {
         Ending::Violated => VIOLATED,
         Ending::Limit(_) => INCOMPLETE,
@@ -101,58 +124,80 @@ fn of_cluster(outcome: &CheckOutcome, mutation: Option<Mutation>, verbose: bool)
     }
 }
 
-fn of_catalogue(plan: &Plan, results: &Results, arguments: &Arguments) -> u8 {
+fn conclude_catalogue(plan: &Plan, results: &Results, arguments: &Arguments) -> u8 {
     let Results { slices, servers, cells, not_run, .. } = results;
-    slices.iter().for_each(|run| resources::tell_continued(run.slice.name, run.continued));
+    slices.iter().for_each(|run| resources::print_continued(run.slice.name, run.continued));
     // The table judges the settings, so it would call a mutant's lease safe.
     if plan.mutation.is_none() {
         leases::print(slices);
     }
     slices.iter().for_each(|run| traces::print(run, plan.mutation));
+
     let mut code = if servers.is_empty() { AS_DECLARED } else { plan.question().conclude(servers) };
     let is_cut_short = *not_run > 0 || slices.iter().any(|it| it.verdict() == Verdict::Incomplete);
-    if plan.is_whole && !is_cut_short {
-        let (all, threads) = (arguments.all || arguments.deep, threads(arguments.cluster.threads));
+    let judges_coverage = plan.is_whole && !is_cut_short;
+    if judges_coverage {
+        let all = arguments.all || arguments.deep;
+        let threads = threads(arguments.cluster.threads);
         code = code.max(conclude_coverage(slices));
         code = code.max(coverage::conclude_slices(&plan.slices, all, threads));
     }
-    code = code.max(enumerate(plan.is_whole && !is_cut_short));
+    code = code.max(check_majorities(judges_coverage));
+
     if !slices.is_empty() {
         code = code.max(conclude(slices, plan.mutation, results.took));
     }
-    if let Some(review) = results.review.as_ref().filter(|_| !plan.is_whole) {
+    if !plan.is_whole
+        && let Some(review) = &results.review
+    {
         review.warning_lines().for_each(|line| say_folded!("{line}"));
         say_folded!("\n{review}");
     }
+
     if !cells.is_empty() && *not_run == 0 {
-        code = code.max(of_links(&arguments.names, cells));
+        code = code.max(conclude_links(&arguments.names, cells));
     }
-    if *not_run > 0 || interrupted().is_some() && code == INCOMPLETE {
-        let why = interruption::cause().unwrap_or("the time limit has stopped the check");
-        let left =
-            (*not_run > 0).then(|| format!(", and {} did not run", counted(not_run, "check")));
-        say_folded!("\nINCOMPLETE: {why}{}", left.unwrap_or_default());
+
+    if *not_run > 0 || (interrupted().is_some() && code == INCOMPLETE) {
+        print_incomplete(*not_run);
         code = code.max(INCOMPLETE);
     }
     code
 }
 
+fn print_incomplete(not_run: usize) {
+    let why = interruption::cause().unwrap_or("the time limit has stopped the check");
+    if not_run > 0 {
+        say_folded!("\nINCOMPLETE: {why}, and {} did not run", counted(not_run, "check"));
+    } else {
+        say_folded!("\nINCOMPLETE: {why}");
+    }
+}
+
 /// Prints the table of cut links, and explains the patterns that were named.
-fn of_links(names: &[String], cells: &[PatternResult]) -> u8 {
+fn conclude_links(names: &[String], cells: &[PatternResult]) -> u8 {
     say!("");
     links::print(cells);
-    let asked = |cell: &&PatternResult| names.contains(&format!("links/{}", cell.pattern.name));
-    cells.iter().filter(asked).filter(|cell| cell.is_as_declared()).for_each(links::tell);
+
+    for cell in cells {
+        let is_named = names.contains(&format!("links/{}", cell.pattern.name));
+        if is_named && cell.is_as_declared() {
+            links::print_explanation(cell);
+        }
+    }
     links::conclude(cells)
 }
 
 /// Writes the run to the first violation, if there is a file for it.
 fn export(plan: &Plan, results: &Results, arguments: &Arguments) -> Result<(), Usage> {
     let file = arguments.export.as_deref();
-    let of_server = one_server::shortest(&results.servers);
-    if let Some((file, (check, run))) = file.filter(|file| !is_scenario(file)).zip(of_server) {
+    if let Some(file) = file
+        && !is_scenario(file)
+        && let Some((check, run)) = one_server::shortest(&results.servers)
+    {
         return export_run(file, plan.question().walk(check, run));
     }
+
     let violation = results.cluster.as_ref().and_then(CheckOutcome::violation);
     let found = violation.and_then(|it| ClaimRoute::found(it, plan.mutation));
     export_route(file, found.or_else(|| ClaimRoute::first(&results.slices, plan.mutation)))

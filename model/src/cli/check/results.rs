@@ -32,6 +32,7 @@ pub(super) struct Results {
     /// The time for the slices.
     pub(super) took: Duration,
     pub(super) servers: Vec<OneServerResult>,
+    /// The table of cut links: a cell for each pattern and each combination of protections.
     pub(super) cells: Vec<PatternResult>,
     /// How many checks a limit or an interruption has kept from starting.
     pub(super) not_run: usize,
@@ -47,14 +48,18 @@ impl Results {
         let has_subdirectories =
             plan.cluster.is_none() && arguments.resources.has_subdirectories(&plan.slices)?;
         let chosen = recorder.as_ref().map_or(plan.slices.clone(), |it| it.missing(&plan.slices));
-        let (mut results, begun) = (Results::default(), Instant::now());
+
+        let mut results = Results::default();
+        let begun = Instant::now();
         let search = |resources: Resources| {
             let threads = arguments.resources.threads(arguments.cluster.threads);
             if let Some(cluster) = &plan.cluster {
                 let outcome =
-                    arguments.cluster.search_with(cluster, plan.mutation, (threads, resources));
-                return outcome.map(|outcome| results.cluster = Some(outcome));
+                    arguments.cluster.search_with(cluster, plan.mutation, threads, resources)?;
+                results.cluster = Some(outcome);
+                return Ok(());
             }
+
             let runs = SliceRuns {
                 mutation: plan.mutation,
                 stateright: arguments.stateright,
@@ -64,22 +69,30 @@ impl Results {
                 ..SliceRuns::on(threads)
             };
             match plan.disruption {
-                Some(second) => results.check_both(chosen[0], second, &runs, arguments.verbose),
-                None => results.slices = check_in_turns(&chosen, &runs, arguments, &mut recorder),
+                Some(second) => {
+                    results.check_with_disruption(chosen[0], second, &runs, arguments.verbose)
+                }
+                None => results.slices = check_slices(&chosen, &runs, arguments, &mut recorder),
             }
             Ok(())
         };
+
         match arguments.resources.with(search) {
             Ok(searched) => searched?,
             Err(error) => return Ok(Err(error)),
         }
+
         results.took = begun.elapsed();
         resources::refuse(results.cluster.as_ref().and_then(CheckOutcome::error))?;
         results.slices.iter().try_for_each(|run| resources::refuse(run.error.as_ref()))?;
+
         results.review = Review::of_slices(&results.slices, plan.mutation, plan.claim);
-        if let Some((review, second)) = results.review.as_mut().zip(results.undisturbed.as_ref()) {
+        if let Some(review) = &mut results.review
+            && let Some(second) = &results.undisturbed
+        {
             review.add_undisturbed_slice(second);
         }
+
         results.add_servers_and_links(plan, arguments);
         if interrupted().is_some() {
             results.not_run += chosen.len() - results.slices.len();
@@ -88,15 +101,23 @@ impl Results {
     }
 
     /// Checks a user's cluster, and then searches for a disruption. The cluster gets one row and one verdict.
-    fn check_both(&mut self, first: Slice, second: Slice, runs: &SliceRuns, verbose: bool) {
+    fn check_with_disruption(
+        &mut self,
+        first: Slice,
+        second: Slice,
+        runs: &SliceRuns,
+        verbose: bool,
+    ) {
         self.slices = runs.check(&[first], |_| {});
         if self.slices.iter().all(|run| run.complaint().is_none()) {
             self.undisturbed = runs.check(&[second], |_| {}).pop();
         }
+
         if let Some(disturbed) = self.undisturbed.take_if(|run| !run.violations.is_empty()) {
             say_folded!("{}\n", preface(&second));
             self.slices = vec![disturbed];
         }
+
         self.slices.iter().for_each(|run| Rows::new(&[run.slice], verbose).print(run));
     }
 
@@ -108,42 +129,51 @@ impl Results {
             }
             self.servers = plan.question().check(&plan.servers, threads, arguments.verbose);
         }
-        let (begun, turn) =
-            (Instant::now(), if plan.time_limit.is_some() { 1 } else { usize::MAX });
-        for patterns in plan.patterns.chunks(turn) {
+
+        // The time limit is tested only between two batches.
+        let begun = Instant::now();
+        let batch_size = if plan.time_limit.is_some() { 1 } else { usize::MAX };
+        for patterns in plan.patterns.chunks(batch_size) {
             if plan.time_limit.is_none_or(|limit| begun.elapsed() < limit) {
                 self.cells.extend(links::check(patterns, threads));
             }
         }
-        let cells = plan.patterns.len() * COMBINATIONS.len();
-        self.not_run = plan.servers.len() - self.servers.len() + cells - self.cells.len();
+
+        let servers_not_run = plan.servers.len() - self.servers.len();
+        let cells_not_run = plan.patterns.len() * COMBINATIONS.len() - self.cells.len();
+        self.not_run = servers_not_run + cells_not_run;
     }
 }
 
 /// Checks the slices, and prints and records each result at once.
-fn check_in_turns(
+fn check_slices(
     chosen: &[Slice],
     runs: &SliceRuns,
     arguments: &Arguments,
     recorder: &mut Option<DeepRecorder>,
 ) -> Vec<SliceResult> {
-    let (rows, mut checked) = (Rows::new(chosen, arguments.verbose), Vec::new());
-    let is_refused = |run: &SliceResult| resources::refuse(run.error.as_ref()).is_err();
+    let rows = Rows::new(chosen, arguments.verbose);
+    let mut checked = Vec::new();
+
     // One violation answers the question for one claim, and a failed disk or worker would fail again. So
-    // these slices take turns.
-    let takes_turns = arguments.claim.is_some() || arguments.resources.need_own_search();
-    for turn in chosen.chunks(if takes_turns { 1 } else { usize::MAX }) {
-        checked.extend(runs.check(turn, |run| {
-            if !is_refused(run) {
+    // these slices run one at a time.
+    let may_stop_early = arguments.claim.is_some() || arguments.resources.need_own_search();
+    let batch_size = if may_stop_early { 1 } else { usize::MAX };
+
+    for batch in chosen.chunks(batch_size) {
+        checked.extend(runs.check(batch, |run| {
+            let is_refused = resources::refuse(run.error.as_ref()).is_err();
+            if !is_refused {
                 rows.print(run);
             }
             if let Some(record) = recorder {
                 record.take(run);
             }
         }));
-        let answers =
-            |run: &SliceResult| arguments.claim.is_some() && run.undeclared().next().is_some();
-        if checked.iter().any(|run| answers(run) || run.error.is_some()) {
+
+        let has_violation = checked.iter().any(|run| run.undeclared().next().is_some());
+        let has_error = checked.iter().any(|run| run.error.is_some());
+        if has_error || (arguments.claim.is_some() && has_violation) {
             break;
         }
     }

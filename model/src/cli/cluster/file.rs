@@ -21,40 +21,33 @@ pub(super) fn read(path: &Path) -> Result<Vec<FileSetting>, Usage> {
     let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
     let refuse =
         |at: usize, why: &str| Usage(format!("{}, line {}: {why}", path.display(), line(at)));
+
     let table = DeTable::parse(&text).map_err(|error| {
         let why =
             format!("{}; write each setting like voters = 3 or cut = \"0-1\"", error.message());
         refuse(error.span().map_or(0, |span| span.start), &why.replace('\n', " "))
     })?;
+
     let mut entries: Vec<_> = table.get_ref().iter().collect();
     entries.sort_by_key(|(key, _)| key.span().start);
+
     let mut settings: Vec<FileSetting> = Vec::new();
     for (key, value) in entries {
-        let (at, name) = (key.span().start, key.get_ref());
-        let row = SettingRow::named(name).ok_or_else(|| {
-            let hint = suggestion(name, &SETTINGS.iter().map(|row| row.name).collect::<Vec<_>>());
-            refuse(
-                at,
-                &format!(
-                    "no setting is named {name:?}: {hint}`quorate-model list --toml` shows all"
-                ),
-            )
-        })?;
+        let at = key.span().start;
+        let name = key.get_ref();
+        let Some(row) = SettingRow::named(name) else {
+            return Err(refuse(at, &unknown_setting(name)));
+        };
         if settings.iter().any(|other| other.name == row.name) {
             return Err(refuse(at, &format!("{} is set twice: remove one of them", row.name)));
         }
-        let value = words(value.get_ref(), row.form).ok_or_else(|| {
-            let kind = value.get_ref().type_str();
-            refuse(
-                at,
-                &format!(
-                    "{} does not take this {kind}: `quorate-model list --toml` shows its form",
-                    row.name
-                ),
-            )
-        })?;
+
+        let Some(value) = flag_value(value.get_ref(), row.form) else {
+            return Err(refuse(at, &wrong_type(row, value.get_ref())));
+        };
         settings.push(FileSetting { name: row.name, value, line: line(at) });
     }
+
     if settings.is_empty() {
         return Err(Usage(format!(
             "{} has no settings: `quorate-model list --toml` prints a start",
@@ -64,8 +57,19 @@ pub(super) fn read(path: &Path) -> Result<Vec<FileSetting>, Usage> {
     Ok(settings)
 }
 
+fn unknown_setting(name: &str) -> String {
+    let known: Vec<&str> = SETTINGS.iter().map(|row| row.name).collect();
+    let hint = suggestion(name, &known);
+    format!("no setting is named {name:?}: {hint}`quorate-model list --toml` shows all")
+}
+
+fn wrong_type(row: &SettingRow, value: &DeValue<'_>) -> String {
+    let kind = value.type_str();
+    format!("{} does not take this {kind}: `quorate-model list --toml` shows its form", row.name)
+}
+
 /// The value as the command line has it. `None` if no setting of this form takes such a value.
-fn words(value: &DeValue<'_>, form: Form) -> Option<String> {
+fn flag_value(value: &DeValue<'_>, form: Form) -> Option<String> {
     match (value, form) {
         (DeValue::String(text), _) => Some(text.to_string()),
         (DeValue::Boolean(on), _) => Some(on.to_string()),
@@ -81,7 +85,7 @@ fn words(value: &DeValue<'_>, form: Form) -> Option<String> {
                 }
                 _ => ',',
             };
-            let items = items.iter().map(|it| words(it.get_ref(), Form::Value("IDS")));
+            let items = items.iter().map(|it| flag_value(it.get_ref(), Form::Value("IDS")));
             Some(items.collect::<Option<Vec<_>>>()?.join(&separator.to_string()))
         }
         _ => None,
@@ -90,28 +94,34 @@ fn words(value: &DeValue<'_>, form: Form) -> Option<String> {
 
 /// A file with the bounds of this slice. Settings that have their default are comments.
 pub(in crate::cli) fn text(slice: &Slice) -> String {
-    let (given, all) = (ClusterSettings::of_slice(slice), ClusterSettings::all_of(slice));
+    let given = ClusterSettings::of_slice(slice);
+    let all = ClusterSettings::all_of(slice);
     let mut text = format!(
         "# {}: {}\n# Check it with: quorate-model check --file FILE",
         slice.name, slice.about
     );
+
     let mut heading = "";
     for row in SETTINGS {
-        if std::mem::replace(&mut heading, row.heading) != heading {
+        if row.heading != heading {
+            heading = row.heading;
             text += &format!("\n\n## {heading}");
         }
-        let value = all.get(row.name).unwrap_or("none");
-        let is_bare = value.parse::<u64>().is_ok() || matches!(row.form, Form::Switch { .. });
-        let value = match row.form {
-            Form::List(..) if value == "none" => "[]".to_owned(),
-            Form::List(_, separator) => {
-                format!("{:?}", value.split(separator).map(str::to_owned).collect::<Vec<_>>())
-            }
-            _ if is_bare => value.to_owned(),
-            _ => format!("{value:?}"),
-        };
+
+        let value = toml_value(all.get(row.name).unwrap_or("none"), row.form);
         let comment = if given.get(row.name).is_some() { "" } else { "# " };
         text += &format!("\n\n# {}\n{comment}{} = {value}", row.help, row.name);
     }
     text
+}
+
+/// The value of a flag as a file has it.
+fn toml_value(value: &str, form: Form) -> String {
+    match form {
+        Form::List(..) if value == "none" => "[]".to_owned(),
+        Form::List(_, separator) => format!("{:?}", value.split(separator).collect::<Vec<_>>()),
+        Form::Switch { .. } => value.to_owned(),
+        Form::Value(_) if value.parse::<u64>().is_ok() => value.to_owned(),
+        Form::Value(_) => format!("{value:?}"),
+    }
 }

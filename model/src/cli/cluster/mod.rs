@@ -4,7 +4,7 @@ pub(super) mod file;
 mod flags;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_checker::search::resources::Resources;
@@ -18,9 +18,9 @@ use self::flags::SettingFlags;
 use super::{Usage, note, number_of_threads, slice_named, spinner};
 
 /// Without a time limit, a cluster that is too large would never get its answer.
-const SECONDS: u64 = 60;
+const DEFAULT_SECONDS: u64 = 60;
 
-const RUNS: u64 = 10_000;
+const DEFAULT_RUNS: u64 = 10_000;
 
 /// A flag, and a setting of the file or the slice that would keep the flag from taking effect.
 const OVERRULED: [(&str, &str); 3] =
@@ -79,13 +79,18 @@ pub(super) struct DescribedCluster {
 }
 
 impl ClusterArguments {
+    /// Whether some argument makes this the check of a user's cluster.
+    pub(super) fn is_given(&self) -> bool {
+        self.describes() || self.wants_actors() || self.has_limits()
+    }
+
     /// Whether a file or a flag describes a cluster. `--actors` alone chooses a model of a slice.
     pub(super) fn describes(&self) -> bool {
         self.file.is_some() || self.settings.0.iter().any(|it| *it != ("actors", "true".to_owned()))
     }
 
     pub(super) fn wants_actors(&self) -> bool {
-        self.settings.0.contains(&("actors", "true".to_owned()))
+        self.settings.get("actors") == Some("true")
     }
 
     /// Whether there is an option that only the project's own search of a single cluster has.
@@ -95,6 +100,10 @@ impl ClusterArguments {
 
     /// The first of the settings and limits that was given, as its flag.
     pub(super) fn first_given(&self) -> String {
+        if let Some((name, value)) = self.settings.0.first() {
+            return if value == "false" { format!("--no-{name}") } else { format!("--{name}") };
+        }
+
         let options = [
             ("file", self.file.is_some()),
             ("simulate", self.simulate),
@@ -102,17 +111,12 @@ impl ClusterArguments {
             ("max-states", self.max_states.is_some()),
             ("max-steps", self.max_steps.is_some()),
         ];
-        let options =
-            options.into_iter().filter(|(_, given)| *given).map(|(name, _)| name.to_owned());
-        let named = |(name, value): &(&str, String)| {
-            if value == "false" { format!("no-{name}") } else { (*name).to_owned() }
-        };
-        let first = self.settings.0.iter().map(named).chain(options).next();
+        let first = options.into_iter().find(|(_, given)| *given).map(|(name, _)| name);
         format!("--{}", first.unwrap_or_default())
     }
 
     pub(super) fn time(&self) -> Duration {
-        Duration::from_secs(self.time_limit.unwrap_or(SECONDS))
+        Duration::from_secs(self.time_limit.unwrap_or(DEFAULT_SECONDS))
     }
 
     /// The cluster of the named slice or of the file, changed by the flags. It checks only `claim`, if
@@ -122,52 +126,42 @@ impl ClusterArguments {
         name: Option<&str>,
         claim: Option<Claim>,
     ) -> Result<DescribedCluster, Usage> {
-        if let Some(name) = name.filter(|_| self.file.is_some()) {
+        let settings = match name {
+            Some(name) => self.settings_of_slice(name)?,
+            None => ClusterSettings::default(),
+        };
+        let mut cluster = DescribedCluster { settings, origins: BTreeMap::new() };
+
+        // Each step overrides the settings of the steps before it.
+        if let Some(path) = &self.file {
+            cluster.apply_file(path)?;
+        }
+        cluster.apply_flags(&self.settings, claim)?;
+        if let Some(claim) = claim {
+            cluster.apply_claim(claim, &self.settings)?;
+        }
+        Ok(cluster)
+    }
+
+    /// The settings of the slice from which a user's cluster starts.
+    fn settings_of_slice(&self, name: &str) -> Result<ClusterSettings, Usage> {
+        if self.file.is_some() {
             return Err(Usage(format!("the file already says what to check: leave out {name}")));
         }
-        let is_group = |name: &&str| {
-            name.starts_with("links")
-                || slices::named(name).is_none() && !slices::family(name).is_empty()
-        };
-        if let Some(name) = name.filter(is_group) {
+
+        let is_family = slices::named(name).is_none() && !slices::family(name).is_empty();
+        if name.starts_with("links") || is_family {
             return Err(Usage(format!(
                 "settings and limits apply to one slice, and {name} is not one: leave out {}, or choose from `quorate-model list`",
                 self.first_given()
             )));
         }
-        let slice = name.map(slice_named).transpose()?;
-        let settings = slice.as_ref().map(ClusterSettings::of_slice).unwrap_or_default();
-        let mut cluster = DescribedCluster { settings, origins: BTreeMap::new() };
-        if let Some(path) = &self.file {
-            for file::FileSetting { name, value, line } in file::read(path)? {
-                cluster.set(name, &value, format!("{}, line {line}: ", path.display()))?;
-            }
-        }
-        let given = |name: &str| self.settings.0.iter().find(|(it, _)| *it == name);
-        for (flag, overruled) in OVERRULED {
-            if given(flag).is_some() || flag == "only" && claim.is_some() {
-                cluster.settings.remove(overruled);
-            }
-        }
-        for (name, value) in &self.settings.0 {
-            cluster.set(name, value, "--".to_owned())?;
-        }
-        if let Some(claim) = claim {
-            let is_claim = |name: &str| {
-                name.eq_ignore_ascii_case(claim.name())
-                    || claim_of_actor_property(name) == Some(claim)
-            };
-            let names = |list: &str| list.split(',').map(str::trim).any(is_claim);
-            if given("only").is_some_and(|(_, list)| !names(list)) {
-                note(&format!("--only has no effect, because --claim checks {claim} alone."));
-            }
-            cluster.set("only", claim.name(), "--claim, or --".to_owned())?;
-        }
-        Ok(cluster)
+
+        Ok(ClusterSettings::of_slice(&slice_named(name)?))
     }
 
     /// Refuses the options that Stateright's search would ignore.
-    pub(super) fn fit_stateright(&self) -> Result<(), Usage> {
+    pub(super) fn validate_for_stateright(&self) -> Result<(), Usage> {
         let why = "Stateright's search has only a time limit: leave out --simulate, --max-states, \
                    --max-steps and --memory-limit, or search without --actors and --stateright";
         if self.has_limits() { Err(Usage(why.to_owned())) } else { Ok(()) }
@@ -179,7 +173,7 @@ impl ClusterArguments {
         cluster: &DescribedCluster,
         mutation: Option<Mutation>,
     ) -> Result<CheckOutcome, Usage> {
-        self.search_with(cluster, mutation, (super::threads(self.threads), Resources::default()))
+        self.search_with(cluster, mutation, super::threads(self.threads), Resources::default())
     }
 
     /// The same on so many threads, and with these resources.
@@ -187,37 +181,79 @@ impl ClusterArguments {
         &self,
         cluster: &DescribedCluster,
         mutation: Option<Mutation>,
-        (threads, resources): (usize, Resources),
+        threads: usize,
+        resources: Resources,
     ) -> Result<CheckOutcome, Usage> {
         let is_long = resources.checkpoint.is_some() || resources.workers.is_some();
-        let count = |limit: u64| usize::try_from(limit).unwrap_or(usize::MAX);
-        let mut check = ClusterCheck::of(cluster.settings.clone(), mutation)
+        let check = ClusterCheck::of(cluster.settings.clone(), mutation)
             .threads(threads)
             .resources(resources);
-        if self.time_limit.is_some() || !is_long {
-            check = check.time_limit(self.time());
-        }
+        let mut check = self.with_limits(check, is_long);
+
         let bar = spinner();
         if !bar.is_hidden() {
             let bar = bar.clone();
             check = check.on_progress(move |progress| bar.set_message(progress.to_string()));
         }
-        check = self
-            .memory_limit
-            .into_iter()
-            .fold(check, |it, mib| it.memory_limit(mib.saturating_mul(1 << 20)));
-        check = self.max_states.map(count).into_iter().fold(check, ClusterCheck::max_states);
-        check = self.max_steps.map(count).into_iter().fold(check, ClusterCheck::max_steps);
-        let outcome = match self.simulate {
-            true => check.simulate(self.runs.unwrap_or(RUNS), self.seed.unwrap_or(0)),
-            false => check.run(),
+
+        let outcome = if self.simulate {
+            check.simulate(self.runs.unwrap_or(DEFAULT_RUNS), self.seed.unwrap_or(0))
+        } else {
+            check.run()
         };
+
         bar.finish_and_clear();
         outcome.map_err(|error| cluster.refuse(&error))
+    }
+
+    /// Adds the limits to a check. A long check has no default time limit.
+    fn with_limits(&self, mut check: ClusterCheck, is_long: bool) -> ClusterCheck {
+        if self.time_limit.is_some() || !is_long {
+            check = check.time_limit(self.time());
+        }
+        if let Some(mib) = self.memory_limit {
+            check = check.memory_limit(mib.saturating_mul(1 << 20));
+        }
+        if let Some(states) = self.max_states {
+            check = check.max_states(usize::try_from(states).unwrap_or(usize::MAX));
+        }
+        if let Some(steps) = self.max_steps {
+            check = check.max_steps(usize::try_from(steps).unwrap_or(usize::MAX));
+        }
+        check
     }
 }
 
 impl DescribedCluster {
+    fn apply_file(&mut self, path: &Path) -> Result<(), Usage> {
+        for file::FileSetting { name, value, line } in file::read(path)? {
+            self.set(name, &value, format!("{}, line {line}: ", path.display()))?;
+        }
+        Ok(())
+    }
+
+    fn apply_flags(&mut self, flags: &SettingFlags, claim: Option<Claim>) -> Result<(), Usage> {
+        for (flag, overruled) in OVERRULED {
+            // `--claim` sets `only` too.
+            if flags.get(flag).is_some() || (flag == "only" && claim.is_some()) {
+                self.settings.remove(overruled);
+            }
+        }
+
+        for (name, value) in &flags.0 {
+            self.set(name, value, "--".to_owned())?;
+        }
+        Ok(())
+    }
+
+    /// Makes this claim the only one to check.
+    fn apply_claim(&mut self, claim: Claim, flags: &SettingFlags) -> Result<(), Usage> {
+        if flags.get("only").is_some_and(|list| !lists_claim(list, claim)) {
+            note(&format!("--only has no effect, because --claim checks {claim} alone."));
+        }
+        self.set("only", claim.name(), "--claim, or --".to_owned())
+    }
+
     fn set(&mut self, name: &'static str, value: &str, origin: String) -> Result<(), Usage> {
         self.origins.insert(name, origin);
         self.settings.set(name, value).map_err(|error| self.refuse(&error))
@@ -248,4 +284,11 @@ impl DescribedCluster {
     fn refuse(&self, error: &SettingError) -> Usage {
         Usage(format!("{}{error}", self.origins.get(error.setting()).map_or("", String::as_str)))
     }
+}
+
+/// Whether a list with commas has this claim, under its own name or under the actor model's.
+fn lists_claim(list: &str, claim: Claim) -> bool {
+    list.split(',').map(str::trim).any(|name| {
+        name.eq_ignore_ascii_case(claim.name()) || claim_of_actor_property(name) == Some(claim)
+    })
 }

@@ -9,7 +9,7 @@ use quorate_spec::{Duration, Params};
 use serde::Serialize;
 
 use super::units::{TimeUnit, shown, time};
-use super::{SEED, percent, percents, watched};
+use super::{SEED, map_with_progress, percent, percents};
 use crate::cli::{AS_DECLARED, Usage, folded, grouped, table, writable, write_report};
 
 /// The recommended window for four servers, in round trips. All three survivors must agree, so with
@@ -58,6 +58,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     writable(&arguments.json)?;
     let widest = arguments.nodes.iter().copied().map(recommended_window).fold(RULE, f64::max);
     let recommended = arguments.rtt.map(|rtt| recommend(rtt, widest)).transpose()?;
+
     let mut settings = Vec::new();
     for &servers in &arguments.nodes {
         for pre_vote in [true, false] {
@@ -69,7 +70,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         }
     }
     let run = |setting: &Setting| JitterRow::of(*setting, arguments.runs as usize, arguments.seed);
-    let rows = watched("math jitter", &settings, run);
+    let rows = map_with_progress("math jitter", &settings, run);
+
     print(&rows, arguments.rtt);
     if let (Some(rtt), Some(params)) = (arguments.rtt, &recommended) {
         say!("\n{}", advice(rtt, params, &arguments.nodes, widest));
@@ -97,15 +99,19 @@ fn print(rows: &[JitterRow], rtt: Option<Duration>) {
         _ => format!("{round_trips:.1}"),
     };
     let interval = |it: Estimate| format!("{} to {}", time(it.low), time(it.high));
+
     let votes = by_setting(rows, ["split votes", "formula", "95 %", "lost terms", "95 %"], |row| {
-        let ([split, splits], lost) = (percents(row.split), row.burnt);
+        let [split, splits] = percents(row.split);
+        let lost = row.burnt;
         let range = format!("{:.2} to {:.2}", lost.low, lost.high);
         [split, percent(row.split_by_formula), splits, format!("{:.2}", lost.value), range]
     });
+
     let times = by_setting(rows, ["mean time", "formula", "95 %", "p99", "95 %"], |row| {
         let JitterRow { mean, mean_by_formula, p99, .. } = *row;
         [time(mean.value), time(mean_by_formula), interval(mean), time(p99.value), interval(p99)]
     });
+
     let runs = grouped(rows.first().map_or(0, |row| row.runs as u64));
     let unit = unit.map_or("round trips", |unit| unit.name);
 
@@ -142,17 +148,20 @@ fn setting(Setting { servers, pre_vote, window }: &Setting) -> [String; 4] {
 fn advice(rtt: Duration, params: &Params, sizes: &[u64], window: f64) -> String {
     let Params { election_timeout, election_jitter, heartbeat_interval, pre_vote, .. } = *params;
     let longest = shown(Duration(election_timeout.0.saturating_add(election_jitter.0)));
-    let (shortest, heartbeat) = (shown(election_timeout), shown(heartbeat_interval));
+    let shortest = shown(election_timeout);
+    let heartbeat = shown(heartbeat_interval);
     let splits = sizes.iter().map(|&servers| {
         let setting = Setting { servers, pre_vote, window };
         format!("{} with {servers}", percent(setting.split_vote()))
     });
+
     // `Params::new` makes the window as wide as the election timeout.
     let wider = if election_jitter == election_timeout {
         String::new()
     } else {
         format!("\n Then set its field election_jitter to Duration({}).", election_jitter.0)
     };
+
     folded(&format!(
         "for a round trip of {}: a heartbeat every {heartbeat}, election timeouts from {shortest} to {longest}\n \
          in nanoseconds: Params::new(Duration({}), Duration({})){wider}\n \

@@ -9,7 +9,7 @@ use quorate_spec::Duration;
 use serde::Serialize;
 
 use super::units::{TimeUnit, shown, time};
-use super::{SEED, watched};
+use super::{SEED, map_with_progress};
 use crate::cli::{AS_DECLARED, Usage, grouped, table, writable, write_report};
 
 /// The shortest allowed round trip, in nanoseconds. Measurements are rounded to whole nanoseconds.
@@ -67,12 +67,15 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         return Err(Usage("the --rtt is too short to be measured: give 1us or more".to_owned()));
     }
     writable(&arguments.json)?;
+
     let chosen = slow.map_or(0..=nodes - 1, |slow| slow..=slow);
-    let (round_trip, fsync) = (rtt.0 as f64, fsync.0 as f64);
-    let of = |slow| Fleet { servers: nodes, slow, factor, round_trip, fsync };
-    let fleets: Vec<Fleet> = chosen.map(of).collect();
+    let round_trip = rtt.0 as f64;
+    let fsync = fsync.0 as f64;
+    let fleets: Vec<Fleet> =
+        chosen.map(|slow| Fleet { servers: nodes, slow, factor, round_trip, fsync }).collect();
     let run = |fleet: &Fleet| LatencyRow::of(*fleet, arguments.runs as usize, arguments.seed);
-    let rows = watched("math latency", &fleets, run);
+    let rows = map_with_progress("math latency", &fleets, run);
+
     print(&rows, rtt);
     write_report(&arguments.json, &LatencyReport { seed: arguments.seed, rows })?;
     Ok(AS_DECLARED)
@@ -82,6 +85,7 @@ fn print(rows: &[LatencyRow], rtt: Duration) {
     let unit = TimeUnit::of(rtt);
     let time = |ticks: f64| format!("{:.2}", unit.count(ticks));
     let interval = |it: Estimate| format!("{} to {}", time(it.low), time(it.high));
+
     let header = ["servers", "slow", "p50", "formula", "95 %", "p99", "formula", "95 %"];
     let cells = |row: &LatencyRow| {
         [
@@ -95,6 +99,7 @@ fn print(rows: &[LatencyRow], rtt: Duration) {
             interval(row.p99),
         ]
     };
+
     let Some(LatencyRow { fleet, runs, .. }) = rows.first() else { return };
     let fixed = (1.0 - VARIES) * 100.0;
     say!("{}\n", table(&header, &[0, 1, 2, 3, 4, 5, 6, 7], rows.iter().map(cells)));

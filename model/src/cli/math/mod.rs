@@ -43,13 +43,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 const SEED: u64 = 1;
 
 /// Processes all items in order, with a progress line on a terminal.
-fn watched<T, R>(what: &str, all: &[T], mut one: impl FnMut(&T) -> R) -> Vec<R> {
+fn map_with_progress<T, R>(what: &str, all: &[T], mut process: impl FnMut(&T) -> R) -> Vec<R> {
     let bar = spinner();
-    let told = |(at, item)| {
-        bar.set_message(format!("{what} {}/{}", at + 1, all.len()));
-        one(item)
-    };
-    all.iter().enumerate().map(told).collect()
+    let mut results = Vec::new();
+    for (number, item) in (1..).zip(all) {
+        bar.set_message(format!("{what} {number}/{}", all.len()));
+        results.push(process(item));
+    }
+    results
 }
 
 fn percent(share: f64) -> String {

@@ -23,9 +23,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         Usage(format!("cannot write to {}: {error}; choose another --out folder", folder.display()))
     };
     std::fs::create_dir_all(folder).map_err(|error| cannot(&error))?;
+
     let bar = spinner().with_message("math plots");
     let figures = figures(arguments.seed).map_err(|error| cannot(&error))?;
     bar.finish_and_clear();
+
     for figure in figures {
         let path = folder.join(figure.file);
         std::fs::write(&path, figure.svg).map_err(|error| cannot(&error))?;

@@ -42,22 +42,24 @@ struct QuorumReport {
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     writable(&arguments.json)?;
     let report = match (arguments.nodes, arguments.quorum) {
-        (Some(servers), Some(quorum)) => one(servers, quorum, arguments.list)?,
-        (Some(servers), None) => several(&[servers]),
-        (None, _) => all(),
+        (Some(servers), Some(quorum)) => print_cluster(servers, quorum, arguments.list)?,
+        (Some(servers), None) => print_sizes(&[servers]),
+        (None, _) => print_all(),
     };
     write_report(&arguments.json, &report)?;
     Ok(AS_DECLARED)
 }
 
 /// A single cluster and quorum: its splits by the sizes of the two sides.
-fn one(servers: u64, quorum: u64, list: bool) -> Result<QuorumReport, Usage> {
+fn print_cluster(servers: u64, quorum: u64, list: bool) -> Result<QuorumReport, Usage> {
     if quorum > servers {
         return Err(Usage(format!(
             "{servers} servers cannot form a quorum of {quorum}: lower --quorum"
         )));
     }
-    let (splits, ways) = (Splits::of(servers, quorum), Splits::ways(servers, quorum));
+    let splits = Splits::of(servers, quorum);
+    let ways = Splits::ways(servers, quorum);
+
     let rows = (1..servers).map(|size| {
         let dangerous = ways.iter().any(|(side, _)| u64::from(side.count_ones()) == size);
         let both = if dangerous { "yes" } else { "no" }.to_owned();
@@ -66,12 +68,14 @@ fn one(servers: u64, quorum: u64, list: bool) -> Result<QuorumReport, Usage> {
     if servers > 1 {
         say!("{}\n", table(&["sides", "ways", "both have a quorum"], &[1], rows));
     }
+
     if list {
         for (one, other) in &ways {
             say!(" {} | {}", names(members(*one), " "), names(members(*other), " "));
         }
         say!("");
     }
+
     say!("{}", sentence(&splits));
     let sides = |(one, other): &(Side, Side)| [members(*one), members(*other)];
     let dangerous = ways.iter().map(sides).collect();
@@ -83,6 +87,7 @@ fn sentence(splits: &Splits) -> String {
     let Some(probability) = probability else {
         return "A single server cannot be split.".to_owned();
     };
+
     let asked = if *is_majority { ", by the protocol's own rule" } else { "" };
     match dangerous {
         0 => format!(
@@ -98,9 +103,10 @@ fn sentence(splits: &Splits) -> String {
 }
 
 /// Clusters of these sizes, with a majority quorum and with one server less.
-fn several(sizes: &[u64]) -> QuorumReport {
+fn print_sizes(sizes: &[u64]) -> QuorumReport {
     let header = ["servers", "splits", "majority", "dangerous", "one less", "dangerous", ""];
-    let (mut rows, mut found) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut found = Vec::new();
     for servers in sizes {
         let sound = Splits::of(*servers, majority(*servers));
         let mut row = vec![
@@ -109,15 +115,20 @@ fn several(sizes: &[u64]) -> QuorumReport {
             sound.quorum.to_string(),
             grouped(sound.dangerous as u64),
         ];
-        let less = (sound.quorum > 1).then(|| Splits::of(*servers, sound.quorum - 1));
-        row.extend(less.as_ref().map_or([const { String::new() }; 3], |less| {
-            let share = less.probability.map_or(String::new(), percent);
-            [less.quorum.to_string(), grouped(less.dangerous as u64), share]
-        }));
-        rows.push(row);
+        let smaller_quorum = sound.quorum - 1;
         found.push(sound);
-        found.extend(less);
+
+        if smaller_quorum > 0 {
+            let less = Splits::of(*servers, smaller_quorum);
+            let share = less.probability.map_or(String::new(), percent);
+            row.extend([less.quorum.to_string(), grouped(less.dangerous as u64), share]);
+            found.push(less);
+        } else {
+            row.resize(header.len(), String::new());
+        }
+        rows.push(row);
     }
+
     let rows = table(&header, &[0, 1, 2, 3, 4, 5, 6], rows);
     say!(
         "{rows}\n\n dangerous: both sides of the split have a quorum. Every split is equally likely."
@@ -126,14 +137,16 @@ fn several(sizes: &[u64]) -> QuorumReport {
 }
 
 /// The table for all sizes, and the table for changes of the voters.
-fn all() -> QuorumReport {
+fn print_all() -> QuorumReport {
     let sizes: Vec<u64> = (1..=MOST).collect();
-    let report = several(&sizes);
+    let report = print_sizes(&sizes);
+
     let changes: Vec<VoterChange> = CHANGES.map(|(old, new)| VoterChange::of(old, new)).into();
     let header = ["voters", "splits", "without joint consensus", "", "with joint consensus"];
     let rows =
         changes.iter().map(|&VoterChange { old, new, splits, without_joint, with_joint }| {
-            let (voters, share) = (format!("{old} → {new}"), without_joint as f64 / splits as f64);
+            let voters = format!("{old} → {new}");
+            let share = without_joint as f64 / splits as f64;
             [
                 voters,
                 splits.to_string(),
@@ -142,6 +155,7 @@ fn all() -> QuorumReport {
                 with_joint.to_string(),
             ]
         });
+
     let rows = table(&header, &[1, 2, 3, 4], rows);
     say!(
         "\nSplits in which two majorities have no common voter while the voters change:\n\n{rows}"

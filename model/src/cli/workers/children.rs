@@ -26,6 +26,7 @@ impl Children {
                 .stdout(Stdio::piped())
                 .stderr(Stdio::piped())
                 .spawn()?;
+
             let (output, mut errors) =
                 child.stdout.take().zip(child.stderr.take()).expect("both are piped");
             let collect = move || {
@@ -33,13 +34,16 @@ impl Children {
                 errors.read_to_string(&mut text).map(|_| text).unwrap_or_default()
             };
             self.0.push((child, thread::spawn(collect)));
-            let (mut output, mut address) = (BufReader::new(output), String::new());
+
+            let mut output = BufReader::new(output);
+            let mut address = String::new();
             if output.read_line(&mut address)? == 0 {
                 return Err(io::Error::other(format!("worker {index} has ended")));
             }
             addresses.push(address.trim().to_owned());
             thread::spawn(move || io::copy(&mut output, &mut io::sink()));
         }
+
         for mut input in self.0.iter_mut().filter_map(|(child, _)| child.stdin.take()) {
             writeln!(input, "{}", addresses.join(" "))?;
         }

@@ -18,7 +18,7 @@ const GREETING: usize = 64;
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A caller that says nothing for this long is no worker.
-const STRANGER: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a worker says first.
 struct Greeting {
@@ -32,35 +32,33 @@ pub(super) fn all(
     listener: &TcpListener,
     addresses: &[String],
     index: usize,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Vec<Option<TcpStream>>, SearchError> {
     let own = Greeting { build: build_hash()?, index, count: addresses.len() };
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     let mut sockets: Vec<Option<TcpStream>> = addresses.iter().map(|_| None).collect();
+
     while let Some(missing) = (0..own.count).find(|it| *it != index && sockets[*it].is_none()) {
-        let attempt = match missing < index {
-            true => dial(&addresses[missing]).and_then(|it| own.exchange(it, patience)),
-            false => accept(listener).and_then(|it| own.exchange(it, STRANGER)),
+        let dials = missing < index;
+        let attempt = if dials {
+            dial(&addresses[missing]).and_then(|it| own.exchange(it, timeout))
+        } else {
+            accept(listener).and_then(|it| own.exchange(it, HANDSHAKE_TIMEOUT))
         };
+
         match attempt {
             Ok((theirs, socket)) => {
-                let is_due = |at: usize| if missing < index { at == missing } else { at > index };
-                own.accepts(
-                    &theirs,
-                    is_due(theirs.index)
-                        && sockets
-                            .get(theirs.index)
-                            .is_some_and(|it| it.as_ref().is_none_or(has_ended)),
-                )?;
+                let is_due = if dials { theirs.index == missing } else { theirs.index > index };
+                own.accepts(&theirs, is_due && is_vacant(&sockets, theirs.index))?;
                 sockets[theirs.index] = Some(socket);
             }
             Err(_) if Instant::now() < deadline => sleep(PAUSE),
             Err(error) => {
-                let why = if missing < index { format!(" ({error})") } else { String::new() };
+                let why = if dials { format!(" ({error})") } else { String::new() };
                 return Err(SearchError::Worker(format!(
                     "worker {missing} at {} has not joined within {} s{why}: start it with --index {missing}",
                     addresses[missing],
-                    patience.as_secs()
+                    timeout.as_secs()
                 )));
             }
         }
@@ -68,16 +66,24 @@ pub(super) fn all(
     Ok(sockets)
 }
 
+/// Whether a worker with this index exists, and has no open connection.
+fn is_vacant(sockets: &[Option<TcpStream>], index: usize) -> bool {
+    sockets.get(index).is_some_and(|socket| socket.as_ref().is_none_or(has_ended))
+}
+
 /// Whether the worker has closed this connection. It may then join again.
 fn has_ended(socket: &TcpStream) -> bool {
     let peeked = socket.set_nonblocking(true).and_then(|()| socket.peek(&mut [0]));
-    peeked.map_or_else(|error| error.kind() != io::ErrorKind::WouldBlock, |bytes| bytes == 0)
+    match peeked {
+        Ok(bytes) => bytes == 0,
+        Err(error) => error.kind() != io::ErrorKind::WouldBlock,
+    }
 }
 
 fn dial(address: &str) -> io::Result<TcpStream> {
     let mut result = Err(io::Error::other("the name has no address"));
     for address in address.to_socket_addrs()? {
-        result = result.or_else(|_| TcpStream::connect_timeout(&address, STRANGER));
+        result = result.or_else(|_| TcpStream::connect_timeout(&address, HANDSHAKE_TIMEOUT));
     }
     result
 }
@@ -92,8 +98,10 @@ impl Greeting {
         socket.set_nonblocking(false)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(wait))?;
+
         let text = format!("{MAGIC} {} {} {}", self.build, self.index, self.count);
         socket.write_all(format!("{text:GREETING$}").as_bytes())?;
+
         let mut bytes = [0; GREETING];
         socket.read_exact(&mut bytes)?;
         let theirs =

@@ -33,6 +33,7 @@ type Message = (u64, usize, u64, ByteBuf);
 type Request = (Vec<Vec<u8>>, Sender<Vec<Vec<u8>>>);
 
 pub(super) struct TimelyExchange {
+    /// This worker's index, and the number of workers.
     position: (usize, usize),
     requests: Sender<Request>,
     worker: Thread,
@@ -44,25 +45,26 @@ impl TimelyExchange {
         sockets: Vec<Option<TcpStream>>,
         addresses: &[String],
         index: usize,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<TimelyExchange, SearchError> {
         let failed = |error| SearchError::Worker(format!("cannot start the exchange: {error}"));
-        sockets
-            .iter()
-            .flatten()
-            .try_for_each(|it| it.set_read_timeout(Some(patience)))
-            .map_err(failed)?;
+        for socket in sockets.iter().flatten() {
+            socket.set_read_timeout(Some(timeout)).map_err(failed)?;
+        }
+
         let failure = Failure::default();
         let link = |(at, socket): (usize, Option<TcpStream>)| {
             let peer = format!("worker {at} at {}", addresses[at]);
             Some(Link { socket: socket?, peer, failure: failure.clone() })
         };
-        let (links, hooks) =
-            (sockets.into_iter().enumerate().map(link).collect(), Hooks::default());
+        let links = sockets.into_iter().enumerate().map(link).collect();
+        let hooks = Hooks::default();
         let local = ProcessBuilder::new_typed_vector(1, hooks.refill.clone(), None);
         let (builders, threads) =
             initialize_networking_from_sockets(local, links, index, 1, hooks).map_err(failed)?;
-        let ((requests, queue), seen) = (mpsc::channel(), failure.clone());
+
+        let (requests, queue) = mpsc::channel();
+        let seen = failure.clone();
         let queue = Mutex::new(Some(queue));
         let work = move |allocator| {
             let queue =
@@ -72,10 +74,12 @@ impl TimelyExchange {
             // Its links stay open until the process ends.
             std::mem::forget(worker);
         };
+
         let builders = builders.into_iter().map(AllocatorBuilder::Tcp).collect();
         let guards =
             initialize_from(builders, Box::new(threads), work).map_err(SearchError::Worker)?;
-        let (position, worker) = ((index, addresses.len()), guards.guards()[0].thread().clone());
+        let position = (index, addresses.len());
+        let worker = guards.guards()[0].thread().clone();
         // Dropping the guards would wait for the threads of failed links.
         std::mem::forget(guards);
         Ok(TimelyExchange { position, requests, worker, failure })
@@ -104,9 +108,12 @@ impl Exchange for TimelyExchange {
 
 /// Answers requests until the queue or a link ends.
 fn serve(worker: &mut Worker, queue: &Receiver<Request>, failure: &Failure) {
-    let (index, count) = (worker.index(), worker.peers());
-    let (mut messages, mut heartbeats, probe) =
-        (InputHandle::new(), InputHandle::new(), ProbeHandle::new());
+    let index = worker.index();
+    let count = worker.peers();
+    let mut messages = InputHandle::new();
+    let mut heartbeats = InputHandle::new();
+    let probe = ProbeHandle::new();
+
     // A faster worker may already send its next epoch.
     let arrived = Rc::new(RefCell::new(BTreeMap::<u64, Vec<Vec<u8>>>::new()));
     worker.dataflow::<u64, _, _>(|scope| {
@@ -123,35 +130,38 @@ fn serve(worker: &mut Worker, queue: &Receiver<Request>, failure: &Failure) {
         routed.inspect(keep).probe_with(&probe);
         scope.input_from(&mut heartbeats).container::<Vec<u64>>().exchange(|to: &u64| *to);
     });
-    let (mut waiting, mut beat) = (None::<Sender<_>>, Instant::now());
+
+    let mut waiting = None::<Sender<_>>;
+    let mut last_heartbeat = Instant::now();
     loop {
         worker.step_or_park(Some(HEARTBEAT));
+
         let next = *messages.time();
-        if let Some(reply) = waiting.take_if(|_| !probe.less_than(&next)) {
-            drop(
-                reply.send(
-                    arrived.borrow_mut().remove(&(next - 1)).expect("a worker sends to itself"),
-                ),
-            );
+        let is_epoch_complete = !probe.less_than(&next);
+        if is_epoch_complete && let Some(reply) = waiting.take() {
+            let incoming = arrived.borrow_mut().remove(&(next - 1));
+            drop(reply.send(incoming.expect("a worker sends to itself")));
         } else if failure.get().is_some() {
             return;
         }
+
         match queue.try_recv() {
             Ok((outgoing, reply)) => {
-                (0..)
-                    .zip(outgoing)
-                    .for_each(|(to, bytes)| messages.send((to, index, next, ByteBuf::from(bytes))));
+                for (to, bytes) in (0..).zip(outgoing) {
+                    messages.send((to, index, next, ByteBuf::from(bytes)));
+                }
                 messages.advance_to(next + 1);
                 waiting = Some(reply);
             }
             Err(TryRecvError::Empty) => {}
             Err(TryRecvError::Disconnected) => return,
         }
-        if beat.elapsed() >= HEARTBEAT {
+
+        if last_heartbeat.elapsed() >= HEARTBEAT {
             (0..count as u64).for_each(|to| heartbeats.send(to));
             // timely holds messages back until their epoch ends.
             heartbeats.advance_to(heartbeats.time() + 1);
-            beat = Instant::now();
+            last_heartbeat = Instant::now();
         }
     }
 }

@@ -32,6 +32,7 @@ impl Link {
                 Err(kind) => break kind,
             }
         };
+
         let what = match kind {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => {
                 "was silent for longer than --worker-timeout"
@@ -66,7 +67,8 @@ impl Write for Link {
 
 impl Stream for Link {
     fn try_clone(&self) -> io::Result<Link> {
-        let (peer, failure) = (self.peer.clone(), self.failure.clone());
+        let peer = self.peer.clone();
+        let failure = self.failure.clone();
         Ok(Link { socket: self.socket.try_clone()?, peer, failure })
     }
 

@@ -19,7 +19,7 @@ use self::dataflow::TimelyExchange;
 use super::resources::ResourceArguments;
 
 /// The default of `--worker-timeout`.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `search` as one of several workers.
 pub(super) fn with<T>(
@@ -27,27 +27,34 @@ pub(super) fn with<T>(
     mut resources: Resources,
     search: impl FnOnce(Resources) -> T,
 ) -> Result<T, SearchError> {
-    let (mut children, patience) =
-        (Children::default(), arguments.worker_timeout.unwrap_or(PATIENCE));
+    let mut children = Children::default();
+    let timeout = arguments.worker_timeout.unwrap_or(DEFAULT_TIMEOUT);
     let index = arguments.index.or(arguments.child).unwrap_or(0);
+
     let (listener, addresses) = if let Some(file) = &arguments.hosts {
         let addresses = hosts(file, index).map_err(SearchError::Refused)?;
         (listen(&addresses[index])?, addresses)
     } else {
-        let (listener, count) = (listen("127.0.0.1:0")?, arguments.processes.unwrap_or(1));
+        let listener = listen("127.0.0.1:0")?;
+        let count = arguments.processes.unwrap_or(1);
         let addresses = match arguments.child {
             None => children.start(count, &listener),
             Some(_) => children::meet_parent(&listener),
         };
+
+        // By default, the processes of one machine share three quarters of its memory.
         let share = || Some(usable_memory()? / 4 * 3 / count as u64);
         resources.memory = resources.memory.or_else(share);
+
         let failed =
             |error| SearchError::Worker(format!("cannot start {count} processes: {error}"));
         (listener, addresses.map_err(failed)?)
     };
-    let sockets = connect::all(&listener, &addresses, index, patience)?;
+
+    let sockets = connect::all(&listener, &addresses, index, timeout)?;
     drop(listener);
-    let exchange = Arc::new(TimelyExchange::start(sockets, &addresses, index, patience)?);
+
+    let exchange = Arc::new(TimelyExchange::start(sockets, &addresses, index, timeout)?);
     let result = search(Resources { workers: Some(exchange.clone()), ..resources });
     exchange.close();
     Ok(result)
@@ -62,18 +69,14 @@ fn listen(address: &str) -> Result<TcpListener, SearchError> {
 
 /// The addresses in a file. Blank lines and comments do not count.
 fn hosts(file: &Path, index: usize) -> Result<Vec<String>, String> {
-    let (text, name) = (super::input::text_of(file).map_err(|it| it.0)?, file.display());
+    let text = super::input::text_of(file).map_err(|it| it.0)?;
+    let name = file.display();
     let mut addresses: Vec<String> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         let address = line.split('#').next().unwrap_or_default().trim();
-        let is_whole = |(host, port): (&str, &str)| {
-            !host.is_empty()
-                && !host.contains(char::is_whitespace)
-                && port.parse::<u16>().is_ok_and(|it| it > 0)
-        };
         if address.is_empty() {
             continue;
-        } else if !address.rsplit_once(':').is_some_and(is_whole) {
+        } else if !is_host_and_port(address) {
             return Err(format!(
                 "{name}, line {number}: {address:?} is no address; write HOST:PORT"
             ));
@@ -84,6 +87,7 @@ fn hosts(file: &Path, index: usize) -> Result<Vec<String>, String> {
         }
         addresses.push(address.to_owned());
     }
+
     match addresses.len() {
         count if count == 0 || count > MOST_WORKERS => {
             Err(format!("{name} has {count} addresses: give 1 to {MOST_WORKERS}"))
@@ -93,4 +97,10 @@ fn hosts(file: &Path, index: usize) -> Result<Vec<String>, String> {
         }
         _ => Ok(addresses),
     }
+}
+
+fn is_host_and_port(address: &str) -> bool {
+    let Some((host, port)) = address.rsplit_once(':') else { return false };
+    let is_host = !host.is_empty() && !host.contains(char::is_whitespace);
+    is_host && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
