@@ -49,6 +49,7 @@ impl ActorWalk {
         if !slice.fits_actors() {
             return None;
         }
+
         let network = match slice.network {
             // A message has to be under way before it arrives.
             NetworkModel::Pull { parked: 0 } => NetworkModel::Pull { parked: 1 },
@@ -56,6 +57,7 @@ impl ActorWalk {
         };
         let reduced = Slice { actors: true, network, ..*slice };
         let model = Actors::plain(reduced, Guards::of(mutation).as_in(release));
+
         let header = header("actors", &model.raft.slice, mutation).with_note_of(release);
         let initial = model.init_states().remove(0);
         Some(ActorWalk { model, reduced, header, mutation, initial })
@@ -67,11 +69,11 @@ impl ActorWalk {
         &self.model
     }
 
-    /// Looks for the shortest way to a state in which one of these claims is false, and keeps the link.
+    /// Looks for the shortest trace to a state in which one of these claims is false, and keeps the link.
     pub fn find_counterexample(&mut self, wanted: ClaimSet) -> Option<ActorTrace> {
-        let way = shortest(&self.model, wanted, TRACE_LIMIT)?;
-        self.show(&way, wanted);
-        Some(way)
+        let trace = shortest(&self.model, wanted, TRACE_LIMIT)?;
+        self.show(&trace, wanted);
+        Some(trace)
     }
 
     /// The run that these numbers name: see [`Trace::route`](quorate_checker::search::shortest::Trace::route).
@@ -84,23 +86,24 @@ impl ActorWalk {
 
     /// The first of these claims that is false at the end of the run.
     #[must_use]
-    pub fn broken(&self, way: &ActorTrace, wanted: ClaimSet) -> Option<Claim> {
-        self.model.raft.false_claims(&self.cluster(way.end())).intersection(wanted).iter().next()
+    pub fn broken(&self, trace: &ActorTrace, wanted: ClaimSet) -> Option<Claim> {
+        self.model.raft.false_claims(&self.cluster(trace.end())).intersection(wanted).iter().next()
     }
 
     /// Begins where this run begins, and keeps the link to its end.
-    pub fn show(&mut self, way: &ActorTrace, wanted: ClaimSet) {
-        if let Some((mutation, claim)) = self.mutation.zip(self.broken(way, wanted)) {
+    pub fn show(&mut self, trace: &ActorTrace, wanted: ClaimSet) {
+        if let Some((mutation, claim)) = self.mutation.zip(self.broken(trace, wanted)) {
             self.header.mutant = Some(MutantView::of(mutation, claim));
         }
-        self.header.claim = self.broken(way, wanted).map(Claim::name);
-        self.initial = way.initial.clone();
-        self.header.trace = link::hash(self, &self.header, &way.actions());
+        self.header.claim = self.broken(trace, wanted).map(Claim::name);
+        self.initial = trace.initial.clone();
+        self.header.trace = link::hash(self, &self.header, &trace.actions());
     }
 
     /// Makes this walk the tour at a position, with this title.
     pub(super) fn name_tour(&mut self, position: usize, title: String) {
-        (self.header.position, self.header.tour) = (position, Some(title));
+        self.header.position = position;
+        self.header.tour = Some(title);
     }
 }
 
@@ -169,14 +172,17 @@ impl Walk for ActorWalk {
     }
 
     fn tell(&self, before: &ActorState, action: &ActorAction, after: &ActorState) -> StepStory {
-        let (before, after) = (self.cluster(before), self.cluster(after));
+        let before = self.cluster(before);
+        let after = self.cluster(after);
         if let Some(action) = self.model.direct_action(action) {
             return story::of_slice(&self.model.raft, &before, action, &after);
         }
+
         let ActorModelAction::Drop(envelope) = action else {
             unreachable!("actors neither crash nor draw numbers by Stateright's own means")
         };
-        let (from, to) = (node_id(envelope.src), node_id(envelope.dst));
+        let from = node_id(envelope.src);
+        let to = node_id(envelope.dst);
         story::of_loss(&Envelope { from, to, message: envelope.msg.clone() })
     }
 }

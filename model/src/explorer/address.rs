@@ -39,6 +39,7 @@ pub fn choose(text: &str, allow_remote: bool) -> Result<SocketAddr, ListenError>
     if !asked.ip().is_loopback() && !allow_remote {
         return Err(ListenError::Remote(asked));
     }
+
     // Listen for a moment, to learn the actual port.
     listen(asked)?.local_addr().map_err(|error| ListenError::Refused(asked, error))
 }
@@ -70,8 +71,11 @@ pub(crate) const OTHER_HOST: &str =
 /// resolve to a loopback address, but its requests still carry that name.
 pub(crate) fn is_local_host(host: &str) -> bool {
     let host = host.trim();
-    let name =
-        host.rsplit_once(':').filter(|_| !host.ends_with(']')).map_or(host, |(name, _)| name);
+    let name = match host.rsplit_once(':') {
+        // An IPv6 address without a port ends in a bracket.
+        Some((name, _port)) if !host.ends_with(']') => name,
+        _ => host,
+    };
     let ip = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
     name.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback())
 }

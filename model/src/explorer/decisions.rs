@@ -72,21 +72,25 @@ impl Decisions {
     #[must_use]
     pub fn of(
         step: usize,
-        (before, after): (&State, &State),
+        before: &State,
+        after: &State,
         events: &[StepEvent],
         rules: &impl Rules,
     ) -> Decisions {
         let mut counted = Decisions::default();
         for (was, is) in before.servers.iter().zip(&after.servers) {
-            let (was, is) = (&was.node, &is.node);
+            let was = &was.node;
+            let is = &is.node;
             if !is.is_leader() {
                 continue;
             }
-            let again = was.is_leader() && was.current_term() == is.current_term();
-            if !again {
+
+            let already_led = was.is_leader() && was.current_term() == is.current_term();
+            if !already_led {
                 let votes = votes(was, is, &arrived(before, events, after));
                 let configuration = was.log().configuration().clone();
-                let (leader, term) = (is.id(), is.current_term());
+                let leader = is.id();
+                let term = is.current_term();
                 let election =
                     WonElection { step, leader, term, votes, configuration, quorum: None };
                 counted.elections.push(election);
@@ -107,19 +111,21 @@ impl Decisions {
 /// The messages that arrived in the step. If the events are unknown, these are the messages that
 /// are no longer under way.
 fn arrived(before: &State, events: &[StepEvent], after: &State) -> Vec<Interned<Envelope>> {
-    let told: Vec<_> = events.iter().filter_map(StepEvent::arriving).collect();
-    if !told.is_empty() {
-        return told;
+    let in_events: Vec<_> = events.iter().filter_map(StepEvent::arriving).collect();
+    if !in_events.is_empty() {
+        return in_events;
     }
     before.net.iter().filter(|envelope| !after.net.contains(envelope)).copied().collect()
 }
 
 fn votes(was: &Node, is: &Node, arrived: &[Interned<Envelope>]) -> BTreeMap<NodeId, Option<Term>> {
-    let (me, term) = (is.id(), is.current_term());
+    let me = is.id();
+    let term = is.current_term();
     let mut votes = BTreeMap::new();
     if was.log().configuration().is_voter(me) {
         votes.insert(me, None);
     }
+
     let campaign = was.campaign().filter(|_| was.current_term() == term);
     votes.extend(campaign.iter().flat_map(|it| &it.granted).map(|id| (*id, None)));
     for envelope in arrived.iter().filter(|envelope| envelope.to == me) {
@@ -137,9 +143,10 @@ fn commit(step: usize, was: &Node, is: &Node, rules: &impl Rules) -> Option<Lead
     if last <= was.commit_index() {
         return None;
     }
+
     let peers = leadership.peers.iter().filter(|(_, peer)| peer.match_index >= last);
     let own = rules.own_match(is.durable_index(), is.log().last().index);
-    let own = (own >= last).then(|| is.id());
+    let own = if own >= last { Some(is.id()) } else { None };
     Some(LeaderCommit {
         step,
         leader: is.id(),

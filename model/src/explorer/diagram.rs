@@ -37,6 +37,14 @@ struct PlacedEvent<'a> {
     arrives: bool,
 }
 
+/// The coordinates of an arrow, from its tail to its head.
+struct ArrowEnds {
+    x1: usize,
+    y1: usize,
+    x2: usize,
+    y2: usize,
+}
+
 struct DiagramLayout {
     column: usize,
     width: usize,
@@ -48,23 +56,29 @@ struct DiagramLayout {
 pub(super) fn svg(servers: usize, steps: &[Vec<StepEvent>]) -> String {
     let (placed, rows) = place(steps);
     let layout = layout(servers, &placed, &rows);
+
     let mut svg = String::new();
     // Writing into a String cannot fail, here and below.
-    let (width, height) = (layout.width, layout.height);
+    let width = layout.width;
+    let height = layout.height;
     let _ = write!(
         svg,
         "<svg class=\"diagram\" xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" \
          height=\"{height}\" viewBox=\"0 0 {width} {height}\" role=\"img\" \
          aria-label=\"Space-time diagram of the path\">"
     );
+
     for (i, (top, bottom)) in rows.iter().enumerate() {
-        let (step, high, middle) = (i + 1, bottom - top, (top + bottom) / 2 + 4);
+        let step = i + 1;
+        let high = bottom - top;
+        let middle = (top + bottom) / 2 + 4;
         let _ = write!(
             svg,
             "<g class=\"row\" data-step=\"{step}\"><rect x=\"0\" y=\"{top}\" width=\"{width}\" \
              height=\"{high}\"/><text class=\"number\" x=\"12\" y=\"{middle}\">{step}</text></g>"
         );
     }
+
     for server in 0..servers {
         let x = x_of(&layout, server as u64);
         let _ = write!(
@@ -73,12 +87,13 @@ pub(super) fn svg(servers: usize, steps: &[Vec<StepEvent>]) -> String {
              x1=\"{x}\" y1=\"28\" x2=\"{x}\" y2=\"{height}\"/>"
         );
     }
+
     // Draw the lines first, so that no line covers a label.
     for place in &placed {
-        lines(&mut svg, &layout, place);
+        draw_lines(&mut svg, &layout, place);
     }
     for place in &placed {
-        labels(&mut svg, &layout, place);
+        draw_labels(&mut svg, &layout, place);
     }
     svg.push_str("</svg>");
     svg
@@ -87,7 +102,8 @@ pub(super) fn svg(servers: usize, steps: &[Vec<StepEvent>]) -> String {
 /// Gives each event its height, and each arriving message its origin.
 fn place(steps: &[Vec<StepEvent>]) -> (Vec<PlacedEvent<'_>>, Vec<(usize, usize)>) {
     let mut placed: Vec<PlacedEvent> = Vec::new();
-    let (mut y, mut rows) = (TOP, Vec::new());
+    let mut y = TOP;
+    let mut rows = Vec::new();
     for (row, events) in steps.iter().enumerate() {
         let top = y;
         y += PADDING / 2;
@@ -117,6 +133,7 @@ fn origin(placed: &mut [PlacedEvent], arrived: &Interned<Envelope>) -> Option<(u
         }
         _ => false,
     };
+
     let exact = placed.iter().rposition(|place| alike(place.event, true));
     let at = exact.or_else(|| placed.iter().rposition(|place| alike(place.event, false)))?;
     placed[at].arrives = true;
@@ -129,6 +146,7 @@ fn layout(servers: usize, placed: &[PlacedEvent], rows: &[(usize, usize)]) -> Di
     let crosses =
         |place: &&PlacedEvent| matches!(place.event, StepEvent::Arrives(_) | StepEvent::Passes(_));
     let between = placed.iter().filter(crosses).map(letters).max().unwrap_or(0);
+
     let text = longest.max(8) * LETTER;
     let column = (between * LETTER + 36).clamp(130, 260);
     let width = LEFT + column * servers.saturating_sub(1) + STUB + text + 24;
@@ -150,34 +168,34 @@ fn text_of(event: &StepEvent) -> String {
 }
 
 /// The ends of a message's arrow.
-fn ends(
-    layout: &DiagramLayout,
-    place: &PlacedEvent,
-    envelope: &Envelope,
-) -> (usize, usize, usize, usize) {
-    let (from, to) = (x_of(layout, envelope.from.0), x_of(layout, envelope.to.0));
+fn ends(layout: &DiagramLayout, place: &PlacedEvent, envelope: &Envelope) -> ArrowEnds {
+    let from = x_of(layout, envelope.from.0);
+    let to = x_of(layout, envelope.to.0);
     let stub = if to > from { from + STUB } else { from - STUB };
+
+    let level = ArrowEnds { x1: from, y1: place.y, x2: to, y2: place.y };
     match place.event {
         StepEvent::Arrives(_) => {
-            // The message was sent before these steps, so its arrow starts just above.
-            let begins = place.origin.map_or(place.y - LINE / 2, |(_, y)| y);
-            (from, begins, to, place.y)
+            // Without an origin, the message was sent before these steps. Its arrow then starts just above.
+            let y1 = place.origin.map_or(place.y - LINE / 2, |(_, y)| y);
+            ArrowEnds { y1, ..level }
         }
-        StepEvent::Leaves(_) | StepEvent::IsLost(_) => (from, place.y, stub, place.y),
-        StepEvent::At(..) | StepEvent::Everywhere(_) | StepEvent::Passes(_) => {
-            (from, place.y, to, place.y)
-        }
+        StepEvent::Leaves(_) | StepEvent::IsLost(_) => ArrowEnds { x2: stub, ..level },
+        StepEvent::At(..) | StepEvent::Everywhere(_) | StepEvent::Passes(_) => level,
     }
 }
 
-fn lines(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
+fn draw_lines(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
     let mut dot = |class: &str, at: NodeId, radius: u8| {
-        let (x, y, step) = (x_of(layout, at.0), place.y, place.row + 1);
+        let x = x_of(layout, at.0);
+        let y = place.y;
+        let step = place.row + 1;
         let _ = write!(
             svg,
             "<circle class=\"{class}\" data-step=\"{step}\" cx=\"{x}\" cy=\"{y}\" r=\"{radius}\"/>"
         );
     };
+
     let (envelope, class) = match place.event {
         StepEvent::At(id, _) => return dot("at", *id, 4),
         StepEvent::Everywhere(_) => return,
@@ -186,21 +204,19 @@ fn lines(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
         StepEvent::Leaves(envelope) => (envelope, "arrow waits"),
         StepEvent::IsLost(envelope) => (envelope, "arrow lost"),
     };
-    arrow(svg, class, place, ends(layout, place, envelope));
+    draw_arrow(svg, class, place, ends(layout, place, envelope));
 }
 
-fn arrow(
-    svg: &mut String,
-    class: &str,
-    place: &PlacedEvent,
-    (x1, y1, x2, y2): (usize, usize, usize, usize),
-) {
+fn draw_arrow(svg: &mut String, class: &str, place: &PlacedEvent, ends: ArrowEnds) {
+    let ArrowEnds { x1, y1, x2, y2 } = ends;
     let step = place.row + 1;
     let _ = write!(
         svg,
         "<line class=\"{class}\" data-step=\"{step}\" x1=\"{x1}\" y1=\"{y1}\" x2=\"{x2}\" \
          y2=\"{y2}\"/>"
     );
+
+    // The head is a cross if the message is lost, and a triangle otherwise.
     let [x1, y1, x2, y2] = [x1, y1, x2, y2].map(|n| n as f64);
     let length = (x2 - x1).hypot(y2 - y1).max(1.0);
     let (dx, dy) = ((x2 - x1) / length, (y2 - y1) / length);
@@ -214,7 +230,7 @@ fn arrow(
     let _ = write!(svg, "<path class=\"{class} head\" data-step=\"{step}\" d=\"{shape}\"/>");
 }
 
-fn labels(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
+fn draw_labels(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
     let text = text_of(place.event);
     let y = match place.event {
         StepEvent::Arrives(_) => place.y + 4 + BELOW,
@@ -224,6 +240,7 @@ fn labels(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
         | StepEvent::Leaves(_)
         | StepEvent::IsLost(_) => place.y + 4,
     };
+
     let (x, anchor, class) = match place.event {
         StepEvent::At(id, _) => (x_of(layout, id.0) + 10, "start", "label note"),
         StepEvent::Everywhere(_) => (LEFT + 10, "start", "label note"),
@@ -244,6 +261,7 @@ fn labels(svg: &mut String, layout: &DiagramLayout, place: &PlacedEvent) {
             }
         }
     };
+
     let step = place.row + 1;
     let _ = write!(
         svg,

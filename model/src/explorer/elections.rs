@@ -13,42 +13,46 @@ use super::tally::{list, needs, won};
 
 impl<R: Rules> Evidence<'_, R> {
     /// Explains two leaders in one term by their votes, and by the servers that voted for both.
-    pub(super) fn two_leaders(&self, told: &mut Draft) -> Option<()> {
+    pub(super) fn two_leaders(&self, draft: &mut Draft) -> Option<()> {
         let latest = self.elections().last()?;
         let other =
             self.elections().find(|it| it.term == latest.term && it.leader != latest.leader);
         let both = [other?, latest];
+
         for election in both {
-            told.say(won(election));
+            draft.say(won(election));
             let says = format!("counted for n{} in term {}", election.leader, election.term);
-            told.mark(election.voters(), &says);
-            let (configuration, voters) = (&election.configuration, election.voters());
+            draft.mark(election.voters(), &says);
+            let configuration = &election.configuration;
+            let voters = election.voters();
             if !reaches(election.quorum, configuration, &|id| voters.contains(&id)) {
-                told.say(format!("That is not a quorum: a quorum needs {}.", needs(configuration)));
+                draft
+                    .say(format!("That is not a quorum: a quorum needs {}.", needs(configuration)));
             }
         }
+
         let [a, b] = both.map(WonElection::voters);
         let shared: Set<NodeId> = a.intersection(&b).copied().collect();
         if !shared.is_empty() {
-            told.mark(shared.iter().copied(), "counted for both");
-            told.say(format!(
+            draft.mark(shared.iter().copied(), "counted for both");
+            draft.say(format!(
                 "Both leaders counted {}, and a server has one vote per term.",
                 list(&shared)
             ));
-            shared.iter().for_each(|voter| self.votes_of(told, *voter, both));
+            shared.iter().for_each(|voter| self.votes_of(draft, *voter, both));
         } else if both[0].configuration != both[1].configuration {
-            told.say(
+            draft.say(
                 "No server voted for both, and the two leaders used different configurations. In two \
                  configurations that can be in force at once, all quorums must overlap.",
             );
-            self.direct_change(told);
+            self.direct_change(draft);
         } else if latest.quorum.is_some() {
-            told.say(
+            draft.say(
                 "No server voted for both. A quorum of this size is not a majority, so two groups \
                  of voters can each elect a leader.",
             );
         } else {
-            told.say(
+            draft.say(
                 "No server voted for both. Two majorities of one configuration always share a \
                  server, so at least one leader had no majority.",
             );
@@ -60,59 +64,70 @@ impl<R: Rules> Evidence<'_, R> {
     pub(super) fn vote_step(&self, voter: NodeId, election: &WonElection) -> Option<usize> {
         let vote = Some((election.term, election.leader));
         (1..=election.step).find(|step| {
-            let (node, mut messages) =
-                (self.node(*step, voter), self.events[step - 1].iter().filter_map(sent));
+            let node = self.node(*step, voter);
+            let mut messages = self.events[step - 1].iter().filter_map(sent);
             node.voted_for().map(|it| (node.current_term(), it)) == vote
                 || messages.any(|it| it.from == voter && vote_in(&it) == vote)
         })
     }
 
     /// Says how both leaders came to count this server.
-    fn votes_of(&self, told: &mut Draft, voter: NodeId, both: [&WonElection; 2]) {
-        let (term, mut votes) =
-            (both[0].term, both.map(|it| (self.vote_step(voter, it), it.leader)));
+    fn votes_of(&self, draft: &mut Draft, voter: NodeId, both: [&WonElection; 2]) {
+        let term = both[0].term;
+        let mut votes = both.map(|it| (self.vote_step(voter, it), it.leader));
         votes.sort_unstable();
         let [(Some(first), a), (Some(second), b)] = votes else {
             let leader = votes[0].1;
-            return told.say(format!(
+            return draft.say(format!(
                 "n{voter} had not voted for n{leader} in term {term}, but n{leader} counted it."
             ));
         };
+
         let [a, b] =
             [a, b].map(|id| if id == voter { "itself".to_owned() } else { format!("n{id}") });
-        told.say(format!("n{voter} voted twice in term {term}: for {a} in step {first}, and for {b} in step {second}."));
+        draft.say(format!("n{voter} voted twice in term {term}: for {a} in step {first}, and for {b} in step {second}."));
+
         if let Some(step) =
             (first + 1..second).find(|step| self.node(*step, voter).voted_for().is_none())
         {
             let how = if self.has_label(step, voter, CRASH) { "in the crash of" } else { "in" };
-            told.say(format!("n{voter} forgot its first vote {how} step {step}."));
+            draft.say(format!("n{voter} forgot its first vote {how} step {step}."));
         }
     }
 
     /// Names the step in which a leader changed the voters without a joint configuration, if there is one.
-    pub(super) fn direct_change(&self, told: &mut Draft) {
-        let in_step = |step: usize, id: NodeId| {
-            let (was, is) = (self.node(step - 1, id).log(), self.node(step, id));
-            let appended = is
-                .log()
-                .configurations()
-                .filter(|(at, _)| *at > was.last().index && is.is_leader());
-            let all: Vec<&Configuration> =
-                [was.configuration()].into_iter().chain(appended.map(|(_, it)| it)).collect();
-            let pair = all.windows(2).find(|it| {
-                !it[0].is_joint() && !it[1].is_joint() && it[0].voters != it[1].voters
-            })?;
-            let (old, new) = (list(&pair[0].voters), list(&pair[1].voters));
-            Some(format!(
-                "In step {step}, n{id} changed the voters from {old} directly to {new}, without a joint \
-                 configuration. A joint one needs a majority of the old voters and a majority of the new voters."
-            ))
-        };
-        let ids = || self.after.servers.iter().map(|server| server.node.id());
-        if let Some(sentence) =
-            (1..=self.step).find_map(|step| ids().find_map(|id| in_step(step, id)))
-        {
-            told.say(sentence);
+    pub(super) fn direct_change(&self, draft: &mut Draft) {
+        let sentence = (1..=self.step).find_map(|step| {
+            self.after
+                .servers
+                .iter()
+                .find_map(|server| self.direct_change_in(step, server.node.id()))
+        });
+        if let Some(sentence) = sentence {
+            draft.say(sentence);
         }
+    }
+
+    /// The sentence about such a change, if this server made one in this step.
+    fn direct_change_in(&self, step: usize, id: NodeId) -> Option<String> {
+        let log_before = self.node(step - 1, id).log();
+        let node = self.node(step, id);
+        if !node.is_leader() {
+            return None;
+        }
+
+        let appended = node.log().configurations().filter(|(at, _)| *at > log_before.last().index);
+        let all: Vec<&Configuration> =
+            [log_before.configuration()].into_iter().chain(appended.map(|(_, it)| it)).collect();
+        let pair = all
+            .windows(2)
+            .find(|it| !it[0].is_joint() && !it[1].is_joint() && it[0].voters != it[1].voters)?;
+
+        let old = list(&pair[0].voters);
+        let new = list(&pair[1].voters);
+        Some(format!(
+            "In step {step}, n{id} changed the voters from {old} directly to {new}, without a joint \
+             configuration. A joint one needs a majority of the old voters and a majority of the new voters."
+        ))
     }
 }

@@ -7,7 +7,7 @@ use quorate_spec::property::cluster::{election_and_commit_quorums_intersect, quo
 use quorate_spec::property::membership::may_lead;
 use quorate_spec::small::Set;
 use quorate_spec::{Configuration, EntryId, Index, Node, NodeId, Rules};
-use quorate_testbed::server::narrate::configuration as signs;
+use quorate_testbed::server::narrate::configuration as configuration_text;
 use serde::Serialize;
 
 use super::decisions::{Decisions, LeaderCommit, WonElection};
@@ -103,26 +103,30 @@ impl<R: Rules> Evidence<'_, R> {
     /// Explains why the claim is false.
     #[must_use]
     pub(super) fn explain(&self, claim: Claim) -> Explanation {
-        let mut told = Draft::default();
+        let mut draft = Draft::default();
         let known = match claim {
-            Claim::ElectionSafety | Claim::EntryIdentity => self.two_leaders(&mut told),
-            Claim::VoteOncePerTerm => self.two_votes(&mut told),
-            Claim::JointQuorum => self.no_quorum(&mut told),
+            Claim::ElectionSafety | Claim::EntryIdentity => self.two_leaders(&mut draft),
+            Claim::VoteOncePerTerm => self.two_votes(&mut draft),
+            Claim::JointQuorum => self.no_quorum(&mut draft),
             Claim::QuorumIntersection => {
-                self.disjoint(&mut told).or_else(|| self.disjoint_commit(&mut told))
+                self.disjoint(&mut draft).or_else(|| self.disjoint_commit(&mut draft))
             }
-            Claim::LeaderCompleteness => self.incomplete(&mut told),
-            Claim::StateMachineSafety | Claim::CommittedPrefixStable => self.two_entries(&mut told),
-            Claim::CommittedIsDurable => self.not_held(&mut told, true),
-            Claim::QuorumLog => self.not_held(&mut told, false),
-            Claim::LinearizableRead => self.stale_read(&mut told),
-            Claim::LeaseExclusive => self.two_holders(&mut told),
-            _ => self.broken_part(claim, &mut told),
+            Claim::LeaderCompleteness => self.incomplete(&mut draft),
+            Claim::StateMachineSafety | Claim::CommittedPrefixStable => {
+                self.two_entries(&mut draft)
+            }
+            Claim::CommittedIsDurable => self.not_held(&mut draft, true),
+            Claim::QuorumLog => self.not_held(&mut draft, false),
+            Claim::LinearizableRead => self.stale_read(&mut draft),
+            Claim::LeaseExclusive => self.two_holders(&mut draft),
+            _ => self.broken_part(claim, &mut draft),
         };
         if known.is_none() {
-            told = self.compared(claim);
+            draft = self.general_explanation(claim);
         }
-        let (entry, Draft { sentences, marks, timeline }) = (claim.entry(), told);
+
+        let entry = claim.entry();
+        let Draft { sentences, marks, timeline } = draft;
         Explanation {
             claim: claim.name().to_owned(),
             title: self.title(claim),
@@ -155,7 +159,7 @@ impl<R: Rules> Evidence<'_, R> {
     }
 
     /// Explains an election or a commit in this step that had no quorum.
-    fn no_quorum(&self, told: &mut Draft) -> Option<()> {
+    fn no_quorum(&self, draft: &mut Draft) -> Option<()> {
         let here = self.counted.last()?;
         let elections = here.elections.iter().map(|it| (won(it), it.voters(), &it.configuration));
         let commits =
@@ -163,21 +167,23 @@ impl<R: Rules> Evidence<'_, R> {
         let (sentence, counted, configuration) = elections
             .chain(commits)
             .find(|(_, counted, it)| !it.is_quorum(|id| counted.contains(&id)))?;
-        told.say(sentence);
-        told.say(format!(
+
+        draft.say(sentence);
+        draft.say(format!(
             "That is not a quorum of {}, which needs {}.",
-            signs(configuration),
+            configuration_text(configuration),
             needs(configuration)
         ));
-        told.mark(counted.iter().copied(), "counted");
+
+        draft.mark(counted.iter().copied(), "counted");
         let voters: Set<NodeId> = configuration.all_voters().collect();
-        told.mark(voters.difference(&counted).copied(), "a voter, not counted");
-        told.mark(counted.difference(&voters).copied(), "not a voter");
+        draft.mark(voters.difference(&counted).copied(), "a voter, not counted");
+        draft.mark(counted.difference(&voters).copied(), "not a voter");
         Some(())
     }
 
     /// Explains two servers that could both win an election now, with disjoint quorums.
-    fn disjoint(&self, told: &mut Draft) -> Option<()> {
+    fn disjoint(&self, draft: &mut Draft) -> Option<()> {
         let rules = self.rules?;
         let electable = self.electable();
         let pairs = electable.iter().flat_map(|a| electable.iter().map(move |b| (*a, *b)));
@@ -185,6 +191,8 @@ impl<R: Rules> Evidence<'_, R> {
             !quorums_intersect(rules, a.log().configuration(), b.log().configuration())
         };
         let (a, b) = pairs.filter(apart).min_by_key(|(a, b)| a.id() == b.id())?;
+
+        // Try every split of the servers into two sides. Each bit stands for one server.
         let servers = self.after.servers.len() as u64;
         let side = |bits: u64| (0..servers).filter(|id| bits >> id & 1 == 1).map(NodeId).collect();
         let wins = |node: &Node, votes: &Set<NodeId>| {
@@ -192,34 +200,37 @@ impl<R: Rules> Evidence<'_, R> {
         };
         let mut splits = (0..1 << servers).map(|bits: u64| (side(bits), side(!bits)));
         let (of_a, of_b) = splits.find(|(of_a, of_b)| wins(a, of_a) && wins(b, of_b))?;
+
         for (node, set) in [(a, &of_a), (b, &of_b)] {
             let configuration = node.log().configuration();
             let voters = configuration.all_voters().filter(|id| set.contains(id)).collect();
-            told.say(format!(
+            draft.say(format!(
                 "n{} could win an election now. In its configuration {}, the votes of {} count as a \
                  quorum.",
                 node.id(),
-                signs(configuration),
+                configuration_text(configuration),
                 list(&voters)
             ));
-            told.mark(voters, &format!("enough for n{}", node.id()));
+            draft.mark(voters, &format!("enough for n{}", node.id()));
         }
-        told.say(
+
+        draft.say(
             "The two sets share no server. The claim fails whether or not these servers would vote \
              so: in two configurations that can be in force at once, all quorums must overlap.",
         );
-        self.direct_change(told);
+        self.direct_change(draft);
         Some(())
     }
 
     /// Explains an election quorum and a commit quorum that share no server.
-    fn disjoint_commit(&self, told: &mut Draft) -> Option<()> {
+    fn disjoint_commit(&self, draft: &mut Draft) -> Option<()> {
         let rules = self.rules?;
         let electable = self.electable();
         let members = || electable.iter().map(|node| node.log().configuration());
         let (electing, committing) = members()
             .flat_map(|a| members().map(move |b| (a, b)))
             .find(|(a, b)| !election_and_commit_quorums_intersect(rules, a, b))?;
+
         let side = |of: &Configuration, bits: u64| -> Set<NodeId> {
             of.all_voters().filter(|id| bits >> id.0 & 1 == 1).collect()
         };
@@ -230,32 +241,41 @@ impl<R: Rules> Evidence<'_, R> {
                 rules.is_election_quorum(electing, &|id| voters.contains(&id))
                     && rules.is_commit_quorum(committing, &|id| holders.contains(&id))
             })?;
-        told.say(format!("In {}, the votes of {} elect a leader.", signs(electing), list(&voters)));
-        told.say(format!("In {}, an entry on {} is committed.", signs(committing), list(&holders)));
-        told.say("The two sets share no server, so a new leader can lack a committed entry.");
-        told.mark(voters, "enough to elect");
-        told.mark(holders, "enough to commit");
+
+        draft.say(format!(
+            "In {}, the votes of {} elect a leader.",
+            configuration_text(electing),
+            list(&voters)
+        ));
+        draft.say(format!(
+            "In {}, an entry on {} is committed.",
+            configuration_text(committing),
+            list(&holders)
+        ));
+        draft.say("The two sets share no server, so a new leader can lack a committed entry.");
+        draft.mark(voters, "enough to elect");
+        draft.mark(holders, "enough to commit");
         Some(())
     }
 
     /// The servers that could win an election after the step. If the rules are unknown, these are
     /// all servers.
     fn electable(&self) -> Vec<&Node> {
-        let nodes = || self.after.servers.iter().map(|server| &server.node);
-        let could_win = |node: &&Node| {
-            let last = node.log().last();
-            let behind =
-                |id: NodeId| nodes().any(|other| other.id() == id && other.log().last() <= last);
-            let configuration = node.log().configuration();
-            let wins =
-                |rules: &R| may_lead(node) && rules.is_election_quorum(configuration, &behind);
-            self.rules.is_none_or(wins)
+        let nodes = self.after.servers.iter().map(|server| &server.node);
+        nodes.filter(|node| self.rules.is_none_or(|rules| self.could_win(node, rules))).collect()
+    }
+
+    /// Whether the server would win with the votes of all servers whose logs are not ahead of its own.
+    fn could_win(&self, node: &Node, rules: &R) -> bool {
+        let last = node.log().last();
+        let would_vote = |id: NodeId| {
+            self.after.servers.iter().any(|it| it.node.id() == id && it.node.log().last() <= last)
         };
-        nodes().filter(could_win).collect()
+        may_lead(node) && rules.is_election_quorum(node.log().configuration(), &would_vote)
     }
 
     /// Explains a leader without a committed entry: which servers had the entry, and which voted.
-    fn incomplete(&self, told: &mut Draft) -> Option<()> {
+    fn incomplete(&self, draft: &mut Draft) -> Option<()> {
         let lacks = |it: &&WonElection| {
             !self.after.history.is_complete(it.term, self.after.server(it.leader).node.log())
         };
@@ -267,30 +287,32 @@ impl<R: Rules> Evidence<'_, R> {
             .find(|(index, (term, _))| !log.covers(EntryId { term: *term, index: **index }))?;
         let entry = EntryId { term: *term, index: *index };
         let holders = self.holders(entry, false);
-        told.say(won(election));
+
+        draft.say(won(election));
         if let Some(commit) = self.commit_of(entry.index) {
-            told.say(committed(commit));
+            draft.say(committed(commit));
         }
-        told.say(format!("n{}'s log lacks {}.", election.leader, shown(entry)));
-        told.mark(election.voters(), &format!("voted for n{}", election.leader));
-        told.mark(holders.iter().copied(), &format!("has {}", shown(entry)));
+        draft.say(format!("n{}'s log lacks {}.", election.leader, shown(entry)));
+        draft.mark(election.voters(), &format!("voted for n{}", election.leader));
+        draft.mark(holders.iter().copied(), &format!("has {}", shown(entry)));
+
         let shared = election.voters().intersection(&holders).copied().collect::<Set<_>>();
         if election.step < self.step {
-            told.say(
+            draft.say(
                 "The entry was committed after that election. Every quorum that commits an entry must \
                  share a server with every quorum that elects a leader, and that server must refuse the \
                  entries of the earlier term.",
             );
         } else if shared.is_empty() {
-            told.say(format!(
+            draft.say(format!(
                 "{} {} it, but did not vote. Every quorum that elects a leader must share a server \
                  with every quorum that commits an entry.",
                 list(&holders),
                 if holders.len() == 1 { "has" } else { "have" },
             ));
         } else {
-            told.mark(shared.iter().copied(), "voted, and has the entry");
-            self.should_have_refused(told, election, &shared, entry);
+            draft.mark(shared.iter().copied(), "voted, and has the entry");
+            self.should_have_refused(draft, election, &shared, entry);
         }
         Some(())
     }
@@ -298,7 +320,7 @@ impl<R: Rules> Evidence<'_, R> {
     /// Explains whether a voter with the entry should have refused, or the commit was unsafe.
     fn should_have_refused(
         &self,
-        told: &mut Draft,
+        draft: &mut Draft,
         election: &WonElection,
         shared: &Set<NodeId>,
         entry: EntryId,
@@ -310,8 +332,9 @@ impl<R: Rules> Evidence<'_, R> {
         if ahead.is_empty() && candidate.term <= entry.term {
             return;
         }
+
         if ahead.is_empty() {
-            told.say(format!(
+            draft.say(format!(
                 "The vote of {} was correct: the candidate's log ends with {}, which has a later \
                  term than the missing entry. So that entry was committed too early. Copies of an \
                  entry of an earlier term count only once a majority has an entry of the leader's \
@@ -320,7 +343,7 @@ impl<R: Rules> Evidence<'_, R> {
                 shown(candidate)
             ));
         } else {
-            told.say(format!(
+            draft.say(format!(
                 "{} should have refused: the candidate's log ends with {}, but a log with {} is \
                  more up to date.",
                 list(&ahead),
@@ -331,7 +354,7 @@ impl<R: Rules> Evidence<'_, R> {
     }
 
     /// Explains two different entries that were committed at one index.
-    fn two_entries(&self, told: &mut Draft) -> Option<()> {
+    fn two_entries(&self, draft: &mut Draft) -> Option<()> {
         let known = |id: NodeId| {
             let node = &self.after.server(id).node;
             node.log().known(Index(1), node.commit_index()).collect::<Vec<_>>()
@@ -344,17 +367,19 @@ impl<R: Rules> Evidence<'_, R> {
             Some((first, other))
         });
         let (first, other) = clash?;
+
         for entry in [first, other] {
             let who: Set<NodeId> =
                 ids.iter().copied().filter(|id| known(*id).contains(&entry)).collect();
             let who_says = if who.is_empty() { "an earlier state".to_owned() } else { list(&who) };
-            told.say(format!("{} is committed according to {who_says}.", capital(&shown(entry))));
-            told.mark(who, &format!("commits {}", shown(entry)));
+            draft.say(format!("{} is committed according to {who_says}.", capital(&shown(entry))));
+            draft.mark(who, &format!("commits {}", shown(entry)));
         }
+
         if let Some(commit) = self.commit_of(first.index) {
-            told.say(committed(commit));
+            draft.say(committed(commit));
         }
-        told.say(
+        draft.say(
             "An entry is committed once a majority has it. After that, no server may commit \
              another entry at the same index.",
         );
@@ -362,56 +387,58 @@ impl<R: Rules> Evidence<'_, R> {
     }
 
     /// Explains a committed entry that too few servers have.
-    fn not_held(&self, told: &mut Draft, on_disk: bool) -> Option<()> {
+    fn not_held(&self, draft: &mut Draft, on_disk: bool) -> Option<()> {
         let electable = self.electable();
         let clash = self.after.history.committed.iter().find_map(|(index, (term, _))| {
             let entry = EntryId { term: *term, index: *index };
             let holders = self.holders(entry, on_disk);
             let lacks = |id: NodeId| !holders.contains(&id);
-            let held = |it: &Configuration| {
-                !self.rules.map_or_else(
-                    || it.is_quorum(lacks),
-                    |rules| rules.is_election_quorum(it, &lacks),
-                )
+            let elects_without_holders = |it: &&Configuration| match self.rules {
+                Some(rules) => rules.is_election_quorum(it, &lacks),
+                None => it.is_quorum(lacks),
             };
-            let configuration = electable.iter().map(|node| node.log().configuration());
-            let configuration = configuration.into_iter().find(|it| !held(it))?.clone();
+            let mut configurations = electable.iter().map(|node| node.log().configuration());
+            let configuration = configurations.find(elects_without_holders)?.clone();
             Some((entry, holders, configuration))
         });
         let (entry, holders, configuration) = clash?;
+
         if let Some(commit) = self.commit_of(entry.index) {
-            told.say(committed(commit));
+            draft.say(committed(commit));
             let claimed = commit.holders.difference(&holders).copied();
-            told.mark(claimed, "counted, but does not have it");
+            draft.mark(claimed, "counted, but does not have it");
         }
+
         let place = if on_disk { "on disk" } else { "in the log" };
-        told.say(format!("Servers with {} {place}: {}.", shown(entry), list(&holders)));
+        draft.say(format!("Servers with {} {place}: {}.", shown(entry), list(&holders)));
         let others = configuration.all_voters().filter(|id| !holders.contains(id)).collect();
-        told.say(format!(
+        draft.say(format!(
             "Without them, the votes of {} count as a quorum of {}.",
             list(&others),
-            signs(&configuration)
+            configuration_text(&configuration)
         ));
-        told.mark(holders, &format!("has {} {place}", shown(entry)));
+        draft.mark(holders, &format!("has {} {place}", shown(entry)));
         Some(())
     }
 
     /// Explains any other claim by its sentence and the servers that the step changed.
-    fn compared(&self, claim: Claim) -> Draft {
-        let mut told = Draft::default();
+    fn general_explanation(&self, claim: Claim) -> Draft {
+        let mut draft = Draft::default();
         let servers = self.before.servers.iter().zip(&self.after.servers);
         let changed = servers.filter(|(was, is)| was.node != is.node || was.disk != is.disk);
         let changed: Set<NodeId> = changed.map(|(was, _)| was.node.id()).collect();
+
         let entry = claim.entry();
-        told.say(format!("The claim demands: {} (thesis {})", entry.sentence, entry.thesis));
+        draft.say(format!("The claim demands: {} (thesis {})", entry.sentence, entry.thesis));
         if !entry.caveat.is_empty() {
-            told.say(entry.caveat);
+            draft.say(entry.caveat);
         }
+
         let what = if changed.is_empty() { "no server".to_owned() } else { list(&changed) };
-        told.say(format!("The claim became false in step {}, which changed {what}.", self.step));
-        self.guards_asked(&mut told);
-        told.mark(changed, "changed in the step");
-        told
+        draft.say(format!("The claim became false in step {}, which changed {what}.", self.step));
+        self.guards_asked(&mut draft);
+        draft.mark(changed, "changed in the step");
+        draft
     }
 
     pub(super) fn commit_of(&self, index: Index) -> Option<&LeaderCommit> {
@@ -419,10 +446,10 @@ impl<R: Rules> Evidence<'_, R> {
     }
 
     fn holders(&self, entry: EntryId, on_disk: bool) -> Set<NodeId> {
-        let has = |server: &quorate_testbed::server::Server| match on_disk {
-            true => server.disk.reported.log.covers(entry),
-            false => server.node.log().covers(entry),
-        };
-        self.after.servers.iter().filter(|it| has(it)).map(|it| it.node.id()).collect()
+        let holders = self.after.servers.iter().filter(|server| {
+            let log = if on_disk { &server.disk.reported.log } else { server.node.log() };
+            log.covers(entry)
+        });
+        holders.map(|server| server.node.id()).collect()
     }
 }

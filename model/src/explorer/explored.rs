@@ -21,13 +21,13 @@ type CachedSteps<W> = Arc<Vec<Arc<PathStep<W>>>>;
 type Place<W> = (usize, <W as Walk>::State);
 
 /// The cache is cleared when it has this many states.
-const KEPT: usize = 5_000;
+const MOST_CACHED_STATES: usize = 5_000;
 
 /// The Stateright model of a walk. Its states keep the servers' original names. Every action leads
 /// to another state, except the last action of each state; see [`Choice::Beside`].
 pub struct Explored<W: Walk> {
     walks: Vec<Arc<W>>,
-    kept: Mutex<HashMap<Place<W>, CachedSteps<W>>>,
+    cache: Mutex<HashMap<Place<W>, CachedSteps<W>>>,
 }
 
 /// An action, as Stateright passes it to the page.
@@ -61,12 +61,16 @@ struct Beside {
 
 fn beside<W: Walk>(shown: &PathState<W>) -> String {
     let PathState { walk, state, .. } = shown;
-    let (shortened, cluster) = (walk.cluster(state), shown.cluster());
+    let shortened = walk.cluster(state);
+    let cluster = shown.cluster();
     let mut arriving = walk.arriving(state);
+
+    // The model shortens some late messages. Try them as they were sent.
     if shortened.net != cluster.net {
         arriving.retain(|it| !shortened.net.contains(it));
         arriving.extend(cluster.net.iter().filter(|it| cluster.budget.is_open(it.from, it.to)));
     }
+
     let refused = walk.trial().map(|trial| trial.of(&cluster, &arriving));
     json(&Beside { refused: refused.unwrap_or_default(), svg: drawing(shown) })
 }
@@ -75,9 +79,8 @@ fn beside<W: Walk>(shown: &PathState<W>) -> String {
 #[must_use]
 pub fn drawing<W: Walk>(shown: &PathState<W>) -> String {
     let servers = shown.walk.cluster(&shown.state).servers.len();
-    let way = shown.way();
-    let told = way.iter().filter_map(|shown| shown.told());
-    let events: Vec<Vec<StepEvent>> = told.map(|told| told.events.clone()).collect();
+    let stories = shown.states().into_iter().filter_map(PathState::story);
+    let events: Vec<Vec<StepEvent>> = stories.map(|story| story.events.clone()).collect();
     diagram::svg(servers, &events)
 }
 
@@ -91,7 +94,7 @@ impl<W: Walk> Explored<W> {
     /// The model of these walks. Each has a first state of its own, and links begin with its position.
     #[must_use]
     pub fn of_all(walks: Vec<W>) -> Explored<W> {
-        Explored { walks: walks.into_iter().map(Arc::new).collect(), kept: Mutex::default() }
+        Explored { walks: walks.into_iter().map(Arc::new).collect(), cache: Mutex::default() }
     }
 
     /// The first walk.
@@ -107,17 +110,18 @@ impl<W: Walk> Explored<W> {
     fn steps(&self, PathState { walk, state, .. }: &PathState<W>) -> CachedSteps<W> {
         let position = self.walks.iter().position(|it| Arc::ptr_eq(it, walk));
         let key = (position.expect("the state is of this model"), state.clone());
-        let mut kept = self.kept.lock().expect("no thread panics here");
-        if let Some(steps) = kept.get(&key) {
+        let mut cache = self.cache.lock().expect("no thread panics here");
+        if let Some(steps) = cache.get(&key) {
             return Arc::clone(steps);
         }
-        if kept.len() >= KEPT {
-            kept.clear();
+
+        if cache.len() >= MOST_CACHED_STATES {
+            cache.clear();
         }
         let steps = walk.steps(state).into_iter();
-        let step = |(action, next)| Arc::new(PathStep { action, next, told: OnceLock::new() });
+        let step = |(action, next)| Arc::new(PathStep { action, next, story: OnceLock::new() });
         let steps = Arc::new(steps.map(step).collect());
-        kept.insert(key, Arc::clone(&steps));
+        cache.insert(key, Arc::clone(&steps));
         steps
     }
 }
@@ -159,10 +163,11 @@ impl<W: Walk> Model for Explored<W> {
 
 /// What the page shows about the step between these two states.
 pub(super) fn step<W: Walk>(last: &PathState<W>, next: &PathState<W>) -> Option<StepView> {
-    let told = next.told()?;
-    let mut view = StepView::new(told.sentence.clone(), &last.view(), &next.view());
-    view.sources = told.sources.iter().map(|place| place.key()).collect();
-    let first = told.events.first().and_then(StepEvent::arriving);
+    let story = next.story()?;
+    let mut view = StepView::new(story.sentence.clone(), &last.view(), &next.view());
+    view.sources = story.sources.iter().map(|place| place.key()).collect();
+
+    let first = story.events.first().and_then(StepEvent::arriving);
     if let (Some(envelope), Some(trial)) = (first, next.walk.trial()) {
         view.refused = trial.of_message(&next.walk.cluster(&last.state), envelope);
     }

@@ -14,8 +14,11 @@ use super::walk::Walk;
 #[must_use]
 pub fn explain<W: Walk>(walk: W, actions: &[W::Action]) -> Option<Vec<Explanation>> {
     let model = Explored::new(walk);
-    let step = |path, action: &W::Action| model.next_state(&path, Choice::Step(action.clone()));
-    Some(actions.iter().try_fold(model.init_states().pop()?, step)?.view().explained)
+    let mut path = model.init_states().pop()?;
+    for action in actions {
+        path = model.next_state(&path, Choice::Step(action.clone()))?;
+    }
+    Some(path.view().explained)
 }
 
 /// The document of the path through these actions. `None` if one of them is not possible.
@@ -24,6 +27,7 @@ pub fn export<W: Walk>(walk: W, actions: &[W::Action]) -> Option<Value> {
     let header = walk.header();
     let hash = link::hash(&walk, &header, actions)?;
     let model = Explored::new(walk);
+
     let mut shown = model.init_states().pop()?;
     let mut path = vec![json!({ "step": null, "state": shown.view() })];
     for action in actions {

@@ -41,7 +41,7 @@ pub(super) struct ChangedField {
 struct Field {
     part: &'static str,
     name: String,
-    says: String,
+    value: String,
 }
 
 impl StepView {
@@ -63,18 +63,20 @@ impl StepView {
 }
 
 fn differences(was: &NodeView, is: &NodeView) -> Vec<ChangedField> {
-    let (was, is_now) = (fields(was), fields(is));
-    let says = |all: &[Field], name: &str| {
-        all.iter().find(|field| field.name == name).map_or(String::new(), |it| it.says.clone())
+    let was = fields(was);
+    let is_now = fields(is);
+    let value_of = |all: &[Field], name: &str| {
+        all.iter().find(|field| field.name == name).map_or(String::new(), |it| it.value.clone())
     };
+
     let gone = was.iter().filter(|field| !is_now.iter().any(|other| other.name == field.name));
     let all = is_now.iter().chain(gone);
     let changed = all.map(|field| ChangedField {
         server: is.name.clone(),
         part: field.part,
         field: field.name.clone(),
-        before: says(&was, &field.name),
-        after: says(&is_now, &field.name),
+        before: value_of(&was, &field.name),
+        after: value_of(&is_now, &field.name),
     });
     changed.filter(|changed| changed.before != changed.after).collect()
 }
@@ -97,11 +99,12 @@ fn fields(node: &NodeView) -> Vec<Field> {
         ("disk", "held back", lines(&node.held)),
         ("promise", "clock", lines(&node.clock)),
     ];
-    let own = own.map(|(part, name, says)| Field { part, name: name.to_owned(), says });
+
+    let own = own.map(|(part, name, value)| Field { part, name: name.to_owned(), value });
     let peers = node.peers.iter().map(|peer| Field {
         part: "peers",
         name: format!("knows of {}", peer.name),
-        says: format!("next {}, match {}, {}", peer.next, peer.matched, peer.pace),
+        value: format!("next {}, match {}, {}", peer.next, peer.matched, peer.pace),
     });
     own.into_iter().chain(peers).collect()
 }
@@ -111,8 +114,12 @@ fn log(node: &NodeView) -> String {
         let configuration = entry.configuration.clone().unwrap_or_default();
         format!("{}: t{}{configuration}", entry.index, entry.term)
     };
-    let base = (node.base > 0).then(|| format!("snapshot up to {}", node.base));
-    let parts: Vec<String> = base.into_iter().chain(node.log.iter().map(entry)).collect();
+
+    let mut parts = Vec::new();
+    if node.base > 0 {
+        parts.push(format!("snapshot up to {}", node.base));
+    }
+    parts.extend(node.log.iter().map(entry));
     if parts.is_empty() { "empty".to_owned() } else { parts.join(", ") }
 }
 
@@ -125,12 +132,17 @@ fn lines(lines: &[String]) -> String {
 fn sent(before: &[MessageView], after: &[MessageView]) -> Vec<usize> {
     let mut gone: Vec<_> = before.iter().filter(|message| !after.contains(message)).collect();
     let fresh = after.iter().enumerate().filter(|(_, message)| !before.contains(message));
-    fresh
-        .filter(|(_, is)| {
-            let name = |m: &MessageView| (m.from.clone(), m.to.clone(), m.kind.clone());
-            let reduced = gone.iter().position(|was| name(was) == name(is));
-            reduced.map(|at| gone.swap_remove(at)).is_none()
-        })
-        .map(|(i, _)| i)
-        .collect()
+
+    let mut positions = Vec::new();
+    for (position, is) in fresh {
+        let aged = gone
+            .iter()
+            .position(|was| was.from == is.from && was.to == is.to && was.kind == is.kind);
+        if let Some(at) = aged {
+            gone.swap_remove(at);
+        } else {
+            positions.push(position);
+        }
+    }
+    positions
 }

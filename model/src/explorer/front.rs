@@ -16,8 +16,8 @@ use super::routes::{Route, Routes};
 use super::walk::Walk;
 
 /// The maximum size of a request with its headers, in bytes, and the maximum time to receive it.
-const LONGEST: u64 = 64 << 10;
-const PATIENCE: Duration = Duration::from_secs(10);
+const MOST_REQUEST_BYTES: u64 = 64 << 10;
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Answers requests until the process ends. Unless `remote` is set, a request must name this machine as
 /// its host.
@@ -31,15 +31,20 @@ pub(super) fn relay<W: Walk>(front: &TcpListener, routes: &Routes<W>, remote: bo
 }
 
 fn answer<W: Walk>(mut browser: &TcpStream, routes: &Routes<W>, remote: bool) -> io::Result<()> {
-    browser.set_read_timeout(Some(PATIENCE))?;
+    browser.set_read_timeout(Some(TIMEOUT))?;
     let request = head(browser)?;
+
     let headers = request.lines().filter_map(|line| line.split_once(':'));
     let mut hosts = headers.filter(|(name, _)| name.eq_ignore_ascii_case("host"));
     if !remote && !hosts.all(|(_, host)| is_local_host(host)) {
         return respond(browser, "403 Forbidden", "text/plain", OTHER_HOST);
     }
+
     let mut words = request.splitn(3, ' ');
-    let [method, path, rest] = [(); 3].map(|()| words.next().unwrap_or_default());
+    let method = words.next().unwrap_or_default();
+    let path = words.next().unwrap_or_default();
+    let rest = words.next().unwrap_or_default();
+
     match routes.of(path) {
         Route::File(kind, content) => respond(browser, "200 OK", kind, content),
         Route::Json(text) => respond(browser, "200 OK", "application/json", &text),
@@ -53,7 +58,8 @@ fn answer<W: Walk>(mut browser: &TcpStream, routes: &Routes<W>, remote: bool) ->
             io::copy(&mut server, &mut browser).map(|_| ())
         }
         Route::Edit(server, path, kind, edit) => {
-            let (mut server, mut reply) = (connect(server)?, String::new());
+            let mut server = connect(server)?;
+            let mut reply = String::new();
             write!(server, "GET /{path} HTTP/1.0\r\n\r\n")?;
             server.read_to_string(&mut reply)?;
             let (_, file) = reply.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
@@ -72,7 +78,7 @@ fn respond(mut browser: &TcpStream, status: &str, kind: &str, body: &str) -> io:
 /// Reads the request without its body, because the page sends none. Asks the server to close the
 /// connection afterwards.
 fn head(browser: &TcpStream) -> io::Result<String> {
-    let mut lines = BufReader::new(browser.take(LONGEST)).lines();
+    let mut lines = BufReader::new(browser.take(MOST_REQUEST_BYTES)).lines();
     let mut request = format!("{}\r\n", lines.next().ok_or(io::ErrorKind::UnexpectedEof)??);
     loop {
         let line = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
@@ -91,7 +97,7 @@ fn connect(inner: SocketAddr) -> io::Result<TcpStream> {
     let start = Instant::now();
     loop {
         match TcpStream::connect(inner) {
-            Err(_) if start.elapsed() < PATIENCE => thread::sleep(Duration::from_millis(20)),
+            Err(_) if start.elapsed() < TIMEOUT => thread::sleep(Duration::from_millis(20)),
             connected => return connected,
         }
     }

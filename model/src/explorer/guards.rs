@@ -21,7 +21,7 @@ pub struct AskedGuards {
 
 impl<R: Rules> Evidence<'_, R> {
     /// Explains a violation by a server that voted for two candidates in one term.
-    pub(super) fn two_votes(&self, told: &mut Draft) -> Option<()> {
+    pub(super) fn two_votes(&self, draft: &mut Draft) -> Option<()> {
         let here = self.events.last()?;
         let (voter, before, now) = here.iter().filter_map(sent).find_map(|envelope| {
             let vote = vote_in(&envelope)?;
@@ -31,37 +31,40 @@ impl<R: Rules> Evidence<'_, R> {
         })?;
         let is_first = |it: Envelope| it.from == voter && vote_in(&it) == Some(before);
         let first = self.events.iter().position(|step| step.iter().filter_map(sent).any(is_first));
-        let (step, term) = (self.step, now.0);
-        told.say(format!(
+
+        let step = self.step;
+        let term = now.0;
+        draft.say(format!(
             "n{voter} {}{}, and in step {step} it {}. A server may vote for only one candidate \
              per term.",
             gave(voter, before),
             first.map_or(String::new(), |at| format!(" (step {})", at + 1)),
             gave(voter, now)
         ));
-        told.mark([voter], &format!("voted twice in term {term}"));
+
+        draft.mark([voter], &format!("voted twice in term {term}"));
         for (of, candidate) in [before, now].into_iter().filter(|(_, it)| *it != voter) {
-            told.mark([candidate], &format!("has a vote of n{voter} in term {of}"));
+            draft.mark([candidate], &format!("has a vote of n{voter} in term {of}"));
         }
-        self.guards_asked(told);
+        self.guards_asked(draft);
         Some(())
     }
 
     /// Adds the guards that could have prevented the step.
-    pub(super) fn guards_asked(&self, told: &mut Draft) {
+    pub(super) fn guards_asked(&self, draft: &mut Draft) {
         let Some(AskedGuards { guards, broken }) = self.asked else { return };
         if let Some((guard, refuses)) = broken {
             let name = guard.name();
-            told.say(match refuses {
-                true => {
-                    format!("The guard `{name}` (spec/src/rules.rs) should have refused this step.")
-                }
-                false => format!("The broken guard is `{name}` (spec/src/rules.rs)."),
+            draft.say(if *refuses {
+                format!("The guard `{name}` (spec/src/rules.rs) should have refused this step.")
+            } else {
+                format!("The broken guard is `{name}` (spec/src/rules.rs).")
             });
         }
+
         if !guards.is_empty() {
             let names: Vec<String> = guards.iter().map(|it| format!("`{}`", it.name())).collect();
-            told.say(format!("{GUARDS_CHECKED} {}.", names.join(", ")));
+            draft.say(format!("{GUARDS_CHECKED} {}.", names.join(", ")));
         }
     }
 }

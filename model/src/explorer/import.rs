@@ -71,16 +71,25 @@ pub fn import(text: &str) -> Result<Imported, String> {
     if !text.trim_start().starts_with('{') {
         return Ok(Imported::Other);
     }
+
     let file: Value =
         serde_json::from_str(text).map_err(|error| format!("this is not JSON: {error}"))?;
     if file.get(MARK).is_some() {
         return SavedRun::parse(&file).map(|run| Imported::Saved(run.into()));
     }
-    let export = file.get("#meta").map_or(&file, |meta| &meta["quorate"]);
+
+    read_export(&file)
+}
+
+/// Reads an export in JSON or ITF.
+fn read_export(file: &Value) -> Result<Imported, String> {
+    let export = file.get("#meta").map_or(file, |meta| &meta["quorate"]);
     // ITF has this as text. Release 3 wrote it as an object.
     let unpacked: Option<Value> = export.as_str().and_then(|text| text.parse().ok());
     let export = unpacked.as_ref().unwrap_or(export);
-    let (served, link) = (&export["served"], export["link"].as_str());
+
+    let served = &export["served"];
+    let link = export["link"].as_str();
     let (Some(kind), Some(name), Some(link)) =
         (served["kind"].as_str(), served["slice"].as_str(), link)
     else {
@@ -88,6 +97,7 @@ pub fn import(text: &str) -> Result<Imported, String> {
             "this is no trace that Quorate has exported: choose a file from --export".to_owned()
         );
     };
+
     if kind == "trace" {
         let source = served["source"]
             .as_str()
@@ -98,10 +108,12 @@ pub fn import(text: &str) -> Result<Imported, String> {
             link: link.into(),
         });
     }
+
     let slice = slices::named(name).ok_or_else(|| format!("there is no slice {name:?}"))?;
     let mutant = |name| Mutation::named(name).ok_or_else(|| format!("there is no mutant {name:?}"));
     let mutation = served["mutant"]["name"].as_str().map(mutant).transpose()?;
     let actors = kind == "actors";
+
     let states = file["path"].as_array().into_iter().flatten();
     let passed = Vec::from_iter(states.filter_map(|it| it["state"]["fingerprint"].as_str()));
     let found = if actors {
@@ -110,6 +122,7 @@ pub fn import(text: &str) -> Result<Imported, String> {
         exported(|release| Some(SliceWalk::as_in(slice, mutation, release)), link, &passed)
     };
     let (DatedRoute { release, route }, reversed) = found.ok_or(OUTDATED)?;
+
     let remark = reversed.into_iter().map(corrected).reduce(|first, next| first + " " + &next);
     let slice = slice.into();
     Ok(Imported::Route(ImportedRoute {
@@ -165,6 +178,7 @@ fn path<W: Walk>(
     let (_, query) = link.split_once('?')?;
     let fingerprint = query.split('&').find_map(|part| part.strip_prefix("state="))?;
     let mut route = link::indices(link)?;
+
     (0..initial.len()).find_map(|start| {
         route[0] = start;
         let trace = Trace::follow(&route, initial, |state| walk.steps(state)).ok()?;
@@ -177,6 +191,7 @@ fn scenario(text: &str) -> Result<ImportedRoute, String> {
     let scenario = Regression::parse(text).map_err(|error| error.to_string())?;
     let slice = slices::named(&scenario.slice).expect("the parser has found the slice");
     let mutation = scenario.mutation;
+
     let walk_of = |release| Some(SliceWalk::as_in(slice, mutation, release));
     let found = DatedRoute::find(walk_of, |walk| scenario.violation(walk.model()).ok());
     let claim = found.is_some().then_some(scenario.claim);
@@ -184,6 +199,7 @@ fn scenario(text: &str) -> Result<ImportedRoute, String> {
         Some(found) => (found, None),
         None => harmless(&scenario, &SliceWalk::of(slice, mutation)),
     };
+
     Ok(ImportedRoute {
         slice: slice.into(),
         mutation,
@@ -199,6 +215,7 @@ fn scenario(text: &str) -> Result<ImportedRoute, String> {
 fn harmless(scenario: &Regression, walk: &SliceWalk) -> (DatedRoute, Option<String>) {
     let steps = scenario.follow(walk.model(), &walk.initial()).into_iter().map_while(|step| step);
     let trace = Trace { initial: walk.initial(), steps: steps.collect() };
+
     let remark = format!(
         "This scenario does not break {}. {} of its {} steps are possible.",
         scenario.claim,

@@ -25,6 +25,8 @@ const OF_CLUSTER: [&str; 5] = ["leaseHolders", "messages", "cutLinks", "committe
 pub fn itf(export: &Value) -> Value {
     let served = &export["served"];
     let vars: Vec<&str> = OF_SERVERS.map(|(name, _)| name).into_iter().chain(OF_CLUSTER).collect();
+    let states = items(&export["path"]).enumerate().map(|(index, visited)| state(index, visited));
+
     json!({
         "#meta": {
             "format": "ITF",
@@ -34,19 +36,22 @@ pub fn itf(export: &Value) -> Value {
             "quorate": json!({ "served": served, "link": export["link"] }).to_string(),
         },
         "vars": vars,
-        "states": items(&export["path"]).enumerate().map(state).collect::<Vec<_>>(),
+        "states": states.collect::<Vec<_>>(),
     })
 }
 
-fn state((index, visited): (usize, &Value)) -> Value {
-    let (state, mut vars) = (&visited["state"], Map::new());
+fn state(index: usize, visited: &Value) -> Value {
+    let state = &visited["state"];
+    let mut vars = Map::new();
     let action = visited["step"]["sentence"].as_str().unwrap_or("the start");
     vars.insert("#meta".to_owned(), json!({ "index": index, "action": action }));
+
     for (name, field) in OF_SERVERS {
         let pair = |node: &Value| json!([node["name"], of_server(field, &node[field])]);
         let pairs: Vec<Value> = items(&state["nodes"]).map(pair).collect();
         vars.insert(name.to_owned(), json!({ "#map": pairs }));
     }
+
     let holders = items(&state["nodes"]).filter(|node| !node["lease"].is_null());
     let broken = items(&state["claims"]).filter(|verdict| verdict["holds"] == false);
     let values = [

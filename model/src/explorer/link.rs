@@ -19,6 +19,7 @@ pub fn hash<W: Walk>(walk: &W, header: &PageHeader, actions: &[W::Action]) -> Op
         path.push_str(&format!("/{index}"));
         state = steps[index].1.clone();
     }
+
     let fingerprint = fingerprint(walk, &state);
     let mut hash = format!("#/steps/{path}?slice={}", escaped(&header.slice));
     if header.kind != "slice" {
@@ -59,8 +60,15 @@ pub(super) fn corrections<W: Walk>(
 #[must_use]
 pub fn follow<W: Walk>(walk: &W, hash: &str) -> Option<W::State> {
     let mut indices = indices(hash)?.into_iter();
-    let start = (indices.next()? == walk.header().position).then(|| walk.initial())?;
-    indices.try_fold(start, |state, index| Some(walk.steps(&state).into_iter().nth(index)?.1))
+    if indices.next()? != walk.header().position {
+        return None;
+    }
+
+    let mut state = walk.initial();
+    for index in indices {
+        (_, state) = walk.steps(&state).into_iter().nth(index)?;
+    }
+    Some(state)
 }
 
 /// The numbers of a link's path.
@@ -71,10 +79,13 @@ pub(super) fn indices(hash: &str) -> Option<Vec<usize>> {
 
 /// Escapes a name for a link.
 fn escaped(name: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    let escape = |byte: u8| match plain(byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    name.bytes().map(escape).collect()
+    let mut text = String::new();
+    for byte in name.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
+            text.push(char::from(byte));
+        } else {
+            text.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    text
 }

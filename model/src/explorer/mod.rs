@@ -136,7 +136,7 @@ pub enum ServeError {
 /// # Errors
 /// If there is no temporary folder, or the address is no longer free.
 pub fn serve<W: Walk>(walk: W, at: SocketAddr) -> Result<(), ServeError> {
-    serve_all(vec![walk], at, (Page::Quorate, false))
+    serve_all(vec![walk], at, Page::Quorate, false)
 }
 
 /// The same for several walks, each with a first state of its own. `home` is the page at `/`. With
@@ -147,11 +147,13 @@ pub fn serve<W: Walk>(walk: W, at: SocketAddr) -> Result<(), ServeError> {
 pub fn serve_all<W: Walk>(
     walks: Vec<W>,
     at: SocketAddr,
-    (home, remote): (Page, bool),
+    home: Page,
+    remote: bool,
 ) -> Result<(), ServeError> {
     let front = address::listen(at)?;
     let inner = choose("127.0.0.1:0", false)?;
     page::leave_working_directory()?;
+
     let model = Explored::of_all(walks);
     let routes = routes::Routes::new(model.walks(), inner, home);
     thread::spawn(move || front::relay(&front, &routes, remote));

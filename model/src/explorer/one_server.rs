@@ -31,7 +31,8 @@ impl OneServerWalk {
         claim: Option<Claim>,
         run: OneServerRun,
     ) -> OneServerWalk {
-        let (mutant, only) = (mutation.map_or("-", Mutation::name), claim.map_or("-", Claim::name));
+        let mutant = mutation.map_or("-", Mutation::name);
+        let only = claim.map_or("-", Claim::name);
         let broken = run.findings.first().map(|finding| finding.claim);
         let header = PageHeader {
             kind: "trace",
@@ -42,6 +43,7 @@ impl OneServerWalk {
             source: Some(format!("{} {mutant} {only} {}", check.name, joined(&run.route, ","))),
             ..PageHeader::default()
         };
+
         let mut walk = OneServerWalk { header, run };
         walk.header.trace = link::hash(&walk, &walk.header, &walk.actions());
         walk
@@ -64,6 +66,7 @@ impl OneServerWalk {
     pub fn narration(&self) -> String {
         let mut lines = vec![format!("      {}", self.run.steps[0].0)];
         lines.extend(self.actions().iter().map(|at| format!("{at:>4}. {}", self.run.steps[*at].0)));
+
         let last = self.run.steps.len() - 1;
         lines.push(String::new());
         for claim in self.broken(last).iter() {
@@ -74,8 +77,9 @@ impl OneServerWalk {
                 why.join(" ")
             ));
         }
-        lines
-            .extend(self.run.findings.is_empty().then(|| "No claim fails in this run.".to_owned()));
+        if self.run.findings.is_empty() {
+            lines.push("No claim fails in this run.".to_owned());
+        }
         lines.join("\n")
     }
 
@@ -98,7 +102,8 @@ impl Walk for OneServerWalk {
     }
 
     fn steps(&self, at: &usize) -> Vec<(usize, usize)> {
-        (at + 1 < self.run.steps.len()).then_some((at + 1, at + 1)).into_iter().collect()
+        let next = at + 1;
+        if next < self.run.steps.len() { vec![(next, next)] } else { Vec::new() }
     }
 
     fn cluster(&self, at: &usize) -> State {

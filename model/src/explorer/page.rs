@@ -19,6 +19,9 @@ const SCRIPT: &str = concat!(
     include_str!("../../ui/app.js"),
 );
 
+/// The exit code that a shell reports for a process that Ctrl-C has ended.
+const INTERRUPTED: i32 = 130;
+
 /// The working directory, while the process serves.
 static FOLDER: Mutex<Option<TempDir>> = Mutex::new(None);
 
@@ -29,6 +32,7 @@ pub(super) fn leave_working_directory() -> io::Result<()> {
     if folder.is_some() {
         return Ok(());
     }
+
     let fresh = tempfile::Builder::new().prefix("quorate-explorer-").tempdir()?;
     std::env::set_current_dir(fresh.path())?;
     *folder = Some(fresh);
@@ -47,6 +51,6 @@ pub fn clean_up_at_the_end() {
     // If the handler cannot be set, the process still ends, but leaves the folder behind.
     let _ = ctrlc::set_handler(|| {
         clean_up();
-        process::exit(130);
+        process::exit(INTERRUPTED);
     });
 }

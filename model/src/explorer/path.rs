@@ -40,31 +40,38 @@ pub(super) struct Past<W: Walk> {
 pub(super) struct PathStep<W: Walk> {
     pub(super) action: W::Action,
     pub(super) next: W::State,
-    pub(super) told: OnceLock<StepStory>,
+    pub(super) story: OnceLock<StepStory>,
 }
 
 impl<W: Walk> PathStep<W> {
     /// The description of the step, which begins in the state `before`.
-    pub(super) fn told(&self, walk: &W, before: &W::State) -> &StepStory {
-        self.told.get_or_init(|| walk.tell(before, &self.action, &self.next))
+    pub(super) fn story(&self, walk: &W, before: &W::State) -> &StepStory {
+        self.story.get_or_init(|| walk.tell(before, &self.action, &self.next))
     }
 }
 
 impl<W: Walk> Past<W> {
     fn whole(&self) -> &(State, Option<StepStory>) {
         self.whole.get_or_init(|| {
-            let (walk, PathStep { action, next, .. }) = (&self.before.walk, &*self.step);
+            let walk = &self.before.walk;
+            let PathStep { action, next, .. } = &*self.step;
             let shortened = walk.cluster(next);
             let Some(model) = walk.raft() else { return (shortened, None) };
+
             let before = self.before.cluster();
             let Some(action) = walk.direct(action) else {
                 let after = model.with_messages_of(before.clone(), &shortened);
                 let lost = before.net.iter().find(|it| !after.net.contains(it));
                 return (after, lost.map(|it| story::of_loss(it)));
             };
+
             let (real, after) = model.whole_step(&before, action, &shortened);
-            let told = (real != action).then(|| story::of_slice(model, &before, real, &after));
-            (after, told)
+            let story = if real == action {
+                None
+            } else {
+                Some(story::of_slice(model, &before, real, &after))
+            };
+            (after, story)
         })
     }
 }
@@ -72,14 +79,15 @@ impl<W: Walk> Past<W> {
 impl<W: Walk> PathState<W> {
     /// The path with one more step.
     pub(super) fn then(&self, step: Arc<PathStep<W>>) -> PathState<W> {
-        let (walk, state) = (Arc::clone(&self.walk), step.next.clone());
+        let walk = Arc::clone(&self.walk);
+        let state = step.next.clone();
         let past = Past { before: self.clone(), step, whole: OnceLock::new() };
         PathState { walk, state, past: Some(Arc::new(past)) }
     }
 
     /// The actions of the path.
     pub(super) fn actions(&self) -> Vec<W::Action> {
-        self.way().iter().filter_map(|it| Some(it.past.as_ref()?.step.action.clone())).collect()
+        self.states().iter().filter_map(|it| Some(it.past.as_ref()?.step.action.clone())).collect()
     }
 
     /// The servers, and the messages as they were sent on this path.
@@ -88,19 +96,19 @@ impl<W: Walk> PathState<W> {
     }
 
     /// The states of the path, from the start to this one.
-    pub(super) fn way(&self) -> Vec<&PathState<W>> {
-        let mut way = vec![self];
-        while let Some(past) = way.last().and_then(|shown| shown.past.as_deref()) {
-            way.push(&past.before);
+    pub(super) fn states(&self) -> Vec<&PathState<W>> {
+        let mut states = vec![self];
+        while let Some(past) = states.last().and_then(|shown| shown.past.as_deref()) {
+            states.push(&past.before);
         }
-        way.reverse();
-        way
+        states.reverse();
+        states
     }
 
     /// The description of the last step. `None` at the start.
-    pub(super) fn told(&self) -> Option<&StepStory> {
+    pub(super) fn story(&self) -> Option<&StepStory> {
         let past = self.past.as_deref()?;
-        past.whole().1.as_ref().or_else(|| Some(past.step.told(&self.walk, &past.before.state)))
+        past.whole().1.as_ref().or_else(|| Some(past.step.story(&self.walk, &past.before.state)))
     }
 
     /// What the page shows about the state.
@@ -112,10 +120,14 @@ impl<W: Walk> PathState<W> {
         for lease in self.walk.leases(&self.state) {
             view.nodes[lease.holder.0 as usize].lease = Some(lease.says());
         }
+
         let sometimes = self.walk.sometimes(&self.state).into_iter();
-        let told =
-            |(name, happens)| format!("{name} ({})", if happens { "here" } else { "not here" });
-        view.sometimes = sometimes.map(told).collect();
+        view.sometimes = sometimes
+            .map(|(name, happens)| {
+                format!("{name} ({})", if happens { "here" } else { "not here" })
+            })
+            .collect();
+
         if view.claims.iter().any(|verdict| !verdict.holds) {
             view.explained = self.explained();
         }
@@ -124,33 +136,33 @@ impl<W: Walk> PathState<W> {
 
     /// Explains each false claim by the step that made it false, earliest first.
     pub(super) fn explained(&self) -> Vec<Explanation> {
-        let way = self.way();
-        let wrong: Vec<ClaimSet> = way.iter().map(|shown| shown.false_claims()).collect();
-        let since = |claim| wrong.iter().rposition(|it| !it.contains(claim)).map_or(0, |at| at + 1);
-        let broken = self.false_claims().iter().map(|claim| (since(claim), claim));
-        let broken: BTreeSet<(usize, Claim)> = broken.collect();
-        let clusters: Vec<_> = way.iter().map(|it| it.cluster()).collect();
-        let leases: Vec<_> = way.iter().map(|it| it.walk.leases(&it.state)).collect();
+        let states = self.states();
+
+        let clusters: Vec<_> = states.iter().map(|it| it.cluster()).collect();
+        let leases: Vec<_> = states.iter().map(|it| it.walk.leases(&it.state)).collect();
         let trial = self.walk.trial();
         let mutation = trial.and_then(|trial| trial.mutation);
         let sizes = trial.map(|trial| trial.quorums).unwrap_or_default();
         let rules = Guards::of(mutation).sized(sizes).silent();
-        let events = |step: usize| way[step].told().map_or(&[][..], |told| &told.events);
-        let counted: Vec<Decisions> = (1..way.len())
+
+        let events = |step: usize| states[step].story().map_or(&[][..], |story| &story.events);
+        let counted: Vec<Decisions> = (1..states.len())
             .map(|step| {
-                let pair = (&clusters[step - 1], &clusters[step]);
-                Decisions::of(step, pair, events(step), &rules).under(sizes)
+                Decisions::of(step, &clusters[step - 1], &clusters[step], events(step), &rules)
+                    .under(sizes)
             })
             .collect();
-        let told: Vec<&[StepEvent]> = (1..way.len()).map(events).collect();
+        let all_events: Vec<&[StepEvent]> = (1..states.len()).map(events).collect();
+
         let explain = |(step, claim): (usize, Claim)| {
-            if let Some(sentences) = self.walk.reasons(&way[step].state, claim) {
+            if let Some(sentences) = self.walk.reasons(&states[step].state, claim) {
                 return of_one_server(claim, step, sentences);
             }
+
             let before = step.saturating_sub(1);
             let arrived = events(step).first().and_then(StepEvent::arriving);
             let asked = trial.zip(arrived).map(|(trial, it)| trial.asked(&clusters[before], it));
-            let case = Evidence {
+            let evidence = Evidence {
                 step,
                 // For a claim that is false at the start, this is the start itself.
                 before: &clusters[before],
@@ -159,20 +171,30 @@ impl<W: Walk> PathState<W> {
                 leases: &leases[..=step],
                 states: &clusters[..=step],
                 slice: self.walk.raft().map(|model| &model.slice),
-                served: way[step].told().and_then(|told| told.served),
+                served: states[step].story().and_then(|story| story.served),
                 actor: events(step).first().and_then(StepEvent::actor),
                 rules: trial.map(|_| &rules),
-                events: &told[..step],
+                events: &all_events[..step],
                 asked: asked.as_ref(),
-                missing: &self.walk.missing(&way[step].state, claim),
-                neglected: &self.walk.neglected(&way[step].state, claim),
+                missing: &self.walk.missing(&states[step].state, claim),
+                neglected: &self.walk.neglected(&states[step].state, claim),
             };
-            case.explain(claim)
+            evidence.explain(claim)
         };
-        let own = self.walk.verdicts(&self.state).into_iter();
-        let own = own.filter(|it| !it.holds && claim_named(&it.claim).is_none());
-        let own = own.map(|it| of_invariant(it.claim, way.len() - 1));
-        own.chain(broken.into_iter().map(explain)).collect()
+
+        // A verdict without a claim of the catalogue is about a user's invariant.
+        let verdicts = self.walk.verdicts(&self.state).into_iter();
+        let invariants = verdicts.filter(|it| !it.holds && claim_named(&it.claim).is_none());
+        let invariants = invariants.map(|it| of_invariant(it.claim, states.len() - 1));
+        invariants.chain(self.breaking_steps().into_iter().map(explain)).collect()
+    }
+
+    /// Each false claim, with the step since which it is false.
+    fn breaking_steps(&self) -> BTreeSet<(usize, Claim)> {
+        let by_state: Vec<ClaimSet> = self.states().iter().map(|it| it.false_claims()).collect();
+        let since =
+            |claim| by_state.iter().rposition(|it| !it.contains(claim)).map_or(0, |at| at + 1);
+        self.false_claims().iter().map(|claim| (since(claim), claim)).collect()
     }
 
     fn false_claims(&self) -> ClaimSet {

@@ -38,6 +38,7 @@ pub(super) fn replay_as_in(
     if setup.servers > MAX_SERVERS {
         return Err(ReplayError::Servers(setup.servers));
     }
+
     let scenes = simulation::replay_as_in(text, release)?.into_iter();
     Ok(scenes.map(|(sentence, snapshot)| (sentence, state(snapshot))).collect())
 }
@@ -47,6 +48,7 @@ fn state(snapshot: ClusterState) -> State {
     let mut net: Net = messages.into_iter().map(Interned::new).collect();
     net.sort_unstable();
     net.dedup();
+
     let end = |id: usize| NodeId(id as u64);
     let cut = cuts.into_iter().fold(0, |cut, (from, to)| cut | link(end(from), end(to)));
     State {

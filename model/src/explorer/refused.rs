@@ -72,6 +72,7 @@ impl Trial {
         for envelope in arriving {
             gather(&mut refused, self.of_message(state, *envelope));
         }
+
         for server in &state.servers {
             let node = &server.node;
             let other = state.servers.iter().map(|it| it.node.id()).find(|id| *id != node.id());
@@ -79,7 +80,8 @@ impl Trial {
             let uncommitted = node.commit_index().next();
             let snapshot = (uncommitted <= node.log().last().index)
                 .then_some(Input::SnapshotTaken { index: uncommitted });
-            let asks = [
+
+            let inputs = [
                 ("an election timeout", Some(Input::Tick)),
                 ("an operator's request to campaign", Some(Input::Campaign)),
                 ("a client's command", Some(Input::Propose { count: 1 })),
@@ -87,9 +89,11 @@ impl Trial {
                 ("an operator's request to transfer leadership", transfer),
                 ("a snapshot that covers an uncommitted entry", snapshot),
             ];
-            for (what, input) in asks {
-                let tried = input.map(|input| self.try_input(node, what, input));
-                gather(&mut refused, tried.unwrap_or_default());
+
+            for (what, input) in inputs {
+                if let Some(input) = input {
+                    gather(&mut refused, self.try_input(node, what, input));
+                }
             }
             gather(&mut refused, self.lease_read(node));
         }
@@ -109,16 +113,20 @@ impl Trial {
         let rules = self.rules();
         let coverage = rules.coverage();
         let protocol = Protocol { rules, params: self.params };
-        let horizon = || protocol.horizon(node, PRESENT);
-        let takes = takes(&input);
-        let now = if self.timed || input != Input::Tick { PRESENT } else { horizon() };
+        let handler = handler_of(&input);
+
+        // Without clocks, a timer may fire at any moment.
+        let fires_timer = !self.timed && input == Input::Tick;
+        let now = if fires_timer { protocol.horizon(node, PRESENT) } else { PRESENT };
+
         let mut after = node.clone();
         let mut effects = Effects::default();
         protocol.step(&mut after, Moment { now, draw: 0 }, input, &mut effects);
-        let said_no = |guard: Guard| coverage.guard(guard).1;
+
+        let has_refused = |guard: Guard| coverage.guard(guard).1;
         let acts = after != *node || !effects.send.is_empty();
         let refused = effects.refused.iter();
-        refused.map(|refusal| view((node.id(), what), refusal, (said_no, takes), acts)).collect()
+        refused.map(|refusal| view(node.id(), what, refusal, has_refused, handler, acts)).collect()
     }
 
     /// The guards that are asked when this message arrives.
@@ -133,7 +141,9 @@ impl Trial {
             protocol.step(&mut node.clone(), moment, input, &mut Effects::default());
             coverage
         };
-        let (here, sound) = (answers(self.rules()), answers(Guards::sound().sized(self.quorums)));
+        let here = answers(self.rules());
+        let sound = answers(Guards::sound().sized(self.quorums));
+
         let was_asked = |guard: &Guard| here.guard(*guard) != (false, false);
         let guards: Vec<Guard> = Guard::ALL.iter().copied().filter(was_asked).collect();
         let broken = self.mutation.map(Mutation::guard).filter(|guard| guards.contains(guard));
@@ -146,14 +156,18 @@ impl Trial {
         let protocol = Protocol { rules, params: self.params };
         let read = protocol.read_view(node).lease_read(PRESENT);
         let refused = read.err().filter(|_| self.params.lease.is_some());
-        let (input, cause) =
-            ((node.id(), "a client's lease read"), (|_| false, SpecFunction::LEASE_READ));
-        refused.iter().map(|refusal| view(input, refusal, cause, false)).collect()
+
+        let what = "a client's lease read";
+        let handler = SpecFunction::LEASE_READ;
+        refused
+            .iter()
+            .map(|refusal| view(node.id(), what, refusal, |_| false, handler, false))
+            .collect()
     }
 }
 
 /// The function that handles an input.
-fn takes(input: &Input) -> SpecFunction {
+fn handler_of(input: &Input) -> SpecFunction {
     let action = match input {
         Input::Receive(envelope) => return SpecFunction::of_message(envelope.message.body.kind()),
         Input::Tick => "Timeout",
@@ -172,9 +186,11 @@ fn takes(input: &Input) -> SpecFunction {
 /// A refusal as the page shows it, given the guards that refused and the function that handles the
 /// input.
 fn view(
-    (at, what): (NodeId, &str),
+    at: NodeId,
+    what: &str,
     refusal: &Refusal,
-    (said_no, takes): (impl Fn(Guard) -> bool, SpecFunction),
+    has_refused: impl Fn(Guard) -> bool,
+    handler: SpecFunction,
     acts: bool,
 ) -> RefusedView {
     RefusedView {
@@ -182,7 +198,7 @@ fn view(
         what: what.to_owned(),
         refusal: refusal_name(refusal),
         why: refusal.to_string(),
-        source: Refuser::of(refusal).place(said_no, takes).key(),
+        source: Refuser::of(refusal).place(has_refused, handler).key(),
         acts,
     }
 }

@@ -49,9 +49,11 @@ impl DatedRoute {
             let walk = walk_of(release)?;
             trace_in(&walk).map(|trace| (walk, trace))
         })?;
+
         // A changed rule also shifts the numbers of steps that are still possible.
         let present = release.and_then(|_| walk_of(None)).filter(|it| agrees(it, &walk, &trace));
         let (release, walk) = present.map_or((release, walk), |present| (None, present));
+
         let route = trace.route(&walk.initials(), |state| walk.steps(state))?;
         Some(DatedRoute { release, route })
     }
@@ -84,7 +86,10 @@ pub fn recorded_walk<W: Walk<State = usize>, E>(
     let has_link = |walk: &W| link.is_none_or(|link| actions_of(walk, link).is_ok());
     let possible = |release| walk_of(release).ok().filter(has_link);
     let found = first_replay(|release| possible(release).filter(ends_in_violation));
-    found.or_else(|| first_replay(possible)).map_or_else(|| Ok((None, walk_of(None)?)), Ok)
+    match found.or_else(|| first_replay(possible)) {
+        Some(found) => Ok(found),
+        None => Ok((None, walk_of(None)?)),
+    }
 }
 
 fn ends_in_violation(walk: &impl Walk<State = usize>) -> bool {

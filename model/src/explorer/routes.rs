@@ -55,7 +55,7 @@ impl<W: Walk> Routes<W> {
             Some(("stateright", rest)) => (Page::Stateright, rest),
             _ => (self.home, path),
         };
-        let walk = &*self.walks[0];
+
         let steps = path.strip_prefix("from").map(|it| link::indices(&format!("#/steps{it}")));
         match (page, steps) {
             (Page::Quorate, Some(steps)) => {
@@ -63,17 +63,8 @@ impl<W: Walk> Routes<W> {
                 Route::Redirect(format!("/quorate/{}", hash.as_deref().unwrap_or("#/steps/0")))
             }
             (Page::Stateright, Some(steps)) => {
-                let path = steps.and_then(|steps| {
-                    let tour = self
-                        .walks
-                        .get(*steps.first()?)
-                        .filter(|it| it.searched() == walk.searched())?;
-                    self.stock()?.path_of(tour, &steps)
-                });
-                Route::Redirect(format!(
-                    "/stateright/#/steps/{}",
-                    joined(path.unwrap_or(vec![0]), "/")
-                ))
+                let path = steps.and_then(|steps| self.stock_path(&steps)).unwrap_or(vec![0]);
+                Route::Redirect(format!("/stateright/#/steps/{}", joined(path, "/")))
             }
             (Page::Quorate, None) => match page::FILES.iter().find(|(name, ..)| *name == path) {
                 Some((_, kind, content)) => Route::File(kind, content),
@@ -81,6 +72,15 @@ impl<W: Walk> Routes<W> {
             },
             (Page::Stateright, None) => self.of_stock(path).unwrap_or(Route::NotFound),
         }
+    }
+
+    /// The path on Stateright's page for a path on Quorate's page. `None` for a tour with another model.
+    fn stock_path(&self, steps: &[usize]) -> Option<Vec<usize>> {
+        let walk = self.walks.get(*steps.first()?)?;
+        if walk.searched() != self.walks[0].searched() {
+            return None;
+        }
+        self.stock()?.path_of(walk, steps)
     }
 
     fn stock(&self) -> Option<&dyn StockPage<W>> {
@@ -91,16 +91,17 @@ impl<W: Walk> Routes<W> {
         let page = self.stock()?;
         if let Some(steps) = path.strip_prefix(".states") {
             let numbers = steps.split('/').filter(|it| !it.is_empty()).map(|it| it.parse().ok());
-            return Some(Route::Json(
-                page.states(&numbers.collect::<Option<Vec<_>>>()?)?.to_string(),
-            ));
+            let numbers: Vec<usize> = numbers.collect::<Option<_>>()?;
+            return Some(Route::Json(page.states(&numbers)?.to_string()));
         }
+
         let completed = move |status: &str| {
             let mut status = status.parse().unwrap_or_default();
             page.complete(&mut status);
             status.to_string()
         };
         let styled = |sheet: &str| format!("{sheet}{}", include_str!("../../ui/stock.css"));
+
         let server = page.server()?;
         Some(match path {
             "" => Route::Edit(server, path, "text/html", Box::new(with_link)),

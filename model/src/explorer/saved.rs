@@ -46,6 +46,7 @@ impl SavedWalk {
             ..header("trace", &model.slice, None)
         }
         .with_note_of(release);
+
         let mut walk =
             SavedWalk { model, trace, header, invariant: run.invariant.clone(), own_rules };
         walk.header.trace = link::hash(&walk, &walk.header, &walk.actions());
@@ -87,7 +88,8 @@ impl Walk for SavedWalk {
     }
 
     fn steps(&self, at: &usize) -> Vec<(usize, usize)> {
-        (*at < self.trace.steps.len()).then_some((at + 1, at + 1)).into_iter().collect()
+        let next = at + 1;
+        if next <= self.trace.steps.len() { vec![(next, next)] } else { Vec::new() }
     }
 
     fn cluster(&self, at: &usize) -> State {
@@ -121,7 +123,7 @@ impl Walk for SavedWalk {
     }
 
     fn trial(&self) -> Option<Trial> {
-        (!self.own_rules).then(|| Trial::of_slice(&self.model.slice, None))
+        if self.own_rules { None } else { Some(Trial::of_slice(&self.model.slice, None)) }
     }
 
     fn tell(&self, before: &usize, _: &usize, after: &usize) -> StepStory {

@@ -101,7 +101,11 @@ impl Regression {
     /// # Errors
     /// If a name is unknown or missing.
     pub fn parse(text: &str) -> Result<Regression, RegressionError> {
-        let (mut slice, mut mutation, mut claim, mut steps) = (None, None, None, Vec::new());
+        let mut slice = None;
+        let mut mutation = None;
+        let mut claim = None;
+        let mut steps = Vec::new();
+
         for (number, line) in text.lines().enumerate() {
             let line = line.trim();
             let unknown = |what, name: &str| RegressionError::Unknown {
@@ -126,6 +130,7 @@ impl Regression {
                 ),
             }
         }
+
         let (Some(slice), Some(claim)) = (slice, claim) else {
             return Err(RegressionError::Incomplete);
         };
@@ -146,6 +151,7 @@ impl Regression {
             if let Some(at) = traces.iter().position(fails) {
                 return Ok(traces.swap_remove(at));
             }
+
             let (line, number) = lines.next().ok_or(Replayed::Holds)?;
             let mut seen = HashSet::new();
             for trace in std::mem::take(&mut traces) {
@@ -168,17 +174,13 @@ impl Regression {
     #[must_use]
     pub fn follow(&self, model: &SliceModel, initial: &State) -> Vec<Option<(Action, State)>> {
         let mut trace = Trace::new(initial.clone());
-        let bare = |text: &str| text.split("; what is sent").next().unwrap_or_default().to_owned();
-        let step = |step: &String| {
-            let possible = model.plain_steps(trace.end());
-            let said = |(action, after): &(Action, State)| names(model, &trace, *action, after);
-            let exact = possible.iter().find(|it| said(it).any(|it| it == *step));
-            let close = || possible.iter().find(|it| said(it).any(|it| bare(&it) == bare(step)));
-            let taken = exact.or_else(close).cloned();
-            trace.steps.extend(taken.clone());
-            taken
-        };
-        self.steps.iter().map(step).collect()
+        let mut steps = Vec::new();
+        for line in &self.steps {
+            let step = closest_step(model, &trace, line);
+            trace.steps.extend(step.clone());
+            steps.push(step);
+        }
+        steps
     }
 
     /// Replays the actions under the rules that the scenario names.
@@ -191,9 +193,26 @@ impl Regression {
     #[must_use]
     pub fn replay_under(&self, guards: Guards) -> Replayed {
         let Some(slice) = slices::named(&self.slice) else { return Replayed::Impossible(0) };
-        let violation = self.violation(&SliceModel::new(slice, guards));
-        violation.map_or_else(|end| end, |trace| Replayed::Violated(trace.steps.len()))
+        match self.violation(&SliceModel::new(slice, guards)) {
+            Ok(trace) => Replayed::Violated(trace.steps.len()),
+            Err(end) => end,
+        }
     }
+}
+
+/// The step after this trace that the line names. Failing that, a step that differs only in what becomes of
+/// the messages that it sends.
+fn closest_step(model: &SliceModel, trace: &Trace, line: &str) -> Option<(Action, State)> {
+    let possible = model.plain_steps(trace.end());
+    let names_of = |(action, after): &(Action, State)| names(model, trace, *action, after);
+
+    let exact = possible.iter().find(|step| names_of(step).any(|name| name == line));
+    let is_close = |name: String| without_delivery(&name) == without_delivery(line);
+    exact.or_else(|| possible.iter().find(|step| names_of(step).any(is_close))).cloned()
+}
+
+fn without_delivery(line: &str) -> &str {
+    line.split("; what is sent").next().unwrap_or_default()
 }
 
 /// The words for a step after this trace. Scenarios of release 4 and before name a shortened message.
@@ -203,8 +222,13 @@ fn names(
     action: Action,
     after: &State,
 ) -> impl Iterator<Item = String> + use<> {
-    let whole = || model.whole_step(model.whole_trace(trace).end(), action, after).0;
-    matches!(action, Action::Deliver(..)).then(whole).into_iter().chain([action]).map(words)
+    let whole = match action {
+        Action::Deliver(..) => {
+            Some(model.whole_step(model.whole_trace(trace).end(), action, after).0)
+        }
+        _ => None,
+    };
+    whole.into_iter().chain([action]).map(words)
 }
 
 impl fmt::Display for Regression {

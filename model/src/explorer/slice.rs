@@ -74,6 +74,7 @@ impl Counterexample {
         walk.header.claim = Some(claim.name());
         walk.initial = trace.initial.clone();
         walk.header.trace = link::hash(&walk, &walk.header, &trace.actions());
+
         let mut found = Counterexample { walk, claim, trace };
         found.walk.header.scenario = Some(found.scenario().to_string());
         Some(found)
@@ -215,8 +216,12 @@ impl Walk for SliceWalk {
     fn arriving(&self, state: &State) -> Vec<Interned<Envelope>> {
         let open = |from, to| from != to && state.budget.is_open(from, to);
         let under_way = state.net.iter().filter(|it| open(it.from, it.to)).copied();
-        let at_once = self.model.slice.delivers_at_once();
-        let ids = || self.model.ids().filter(|_| at_once);
+
+        if !self.model.slice.delivers_at_once() {
+            return under_way.collect();
+        }
+
+        let ids = || self.model.ids();
         let links = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let links = links.filter(|(from, to)| open(*from, *to));
         let made = links.filter_map(|(from, to)| {

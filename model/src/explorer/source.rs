@@ -64,36 +64,51 @@ pub(crate) static SOURCES: LazyLock<BTreeMap<String, FunctionSource>> = LazyLock
 /// Finds the function in its source file. `None` if it does not exist.
 #[must_use]
 pub fn find(place: SpecFunction) -> Option<FunctionSource> {
-    let text =
-        FILES.iter().chain(&quorate_checker::SOURCES).find(|(file, _)| *file == place.file)?.1;
+    let SpecFunction { file, function } = place;
+    let (_, text) =
+        FILES.iter().chain(&quorate_checker::SOURCES).find(|(name, _)| *name == file)?;
     let lines: Vec<&str> = text.lines().collect();
-    let opens = |line: &str| {
-        let name = line.split_once("fn ").map(|(_, rest)| rest.strip_prefix(place.function));
-        let next = name.flatten().and_then(|rest| rest.chars().next());
-        matches!(next, Some('(' | '<')) && !line.trim_start().starts_with("//")
-    };
-    let at = lines.iter().position(|line| opens(line))?;
-    let above = |line: &&&str| line.trim_start().starts_with("///") || line.contains("#[");
-    let first = at - lines[..at].iter().rev().take_while(above).count();
+
+    // rustfmt ends a function at the indentation at which it begins.
+    let at = lines.iter().position(|line| begins_function(line, function))?;
+    let first = at - lines[..at].iter().rev().take_while(|line| is_doc_or_attribute(line)).count();
     let indent = lines[at].len() - lines[at].trim_start().len();
     let end = format!("{}}}", " ".repeat(indent));
     let last = at + lines[at..].iter().position(|line| **line == end)?;
+
     let docs = lines[first..at].iter().filter_map(|line| line.trim_start().strip_prefix("///"));
     let docs = docs.map(str::trim).collect::<Vec<_>>().join(" ");
     let module = lines.iter().map_while(|line| line.strip_prefix("//!")).map(str::trim);
     let module = module.collect::<Vec<_>>().join(" ");
     let says = if docs.is_empty() { opening(&module) } else { docs.clone() };
-    // Guards stand below section comments that cite the thesis.
-    let heading = lines[..first].iter().rev().map(|line| line.trim_start());
-    let heading = heading.into_iter().find(|line| line.starts_with("// ") && line.contains('§'));
-    let known = BEYOND.iter().find(|(function, _)| *function == place.function);
-    let known = known.map_or("", |(_, sections)| *sections);
-    let thesis = [docs.as_str(), heading.unwrap_or_default(), known, &module].map(sections);
-    let thesis = thesis.into_iter().find(|sections| !sections.is_empty()).unwrap_or_default();
-    let cut = |line: &&str| line.get(indent..).unwrap_or_default().to_owned();
-    let text = lines[first..=last].iter().map(cut).collect::<Vec<_>>().join("\n");
-    let SpecFunction { file, function } = place;
+    let thesis = thesis_of(function, &docs, &lines[..first], &module);
+
+    let unindented = lines[first..=last].iter().map(|line| line.get(indent..).unwrap_or_default());
+    let text = unindented.collect::<Vec<_>>().join("\n");
     Some(FunctionSource { file, function, line: at + 1, says, thesis, text })
+}
+
+fn begins_function(line: &str, function: &str) -> bool {
+    let after_name = line.split_once("fn ").and_then(|(_, rest)| rest.strip_prefix(function));
+    after_name.is_some_and(|rest| rest.starts_with(['(', '<']))
+        && !line.trim_start().starts_with("//")
+}
+
+fn is_doc_or_attribute(line: &str) -> bool {
+    line.trim_start().starts_with("///") || line.contains("#[")
+}
+
+/// The thesis sections of a function, from the nearest text that cites some.
+fn thesis_of(function: &str, docs: &str, lines_above: &[&str], module: &str) -> String {
+    // Guards stand below section comments that cite the thesis.
+    let mut above = lines_above.iter().rev().map(|line| line.trim_start());
+    let heading = above.find(|line| line.starts_with("// ") && line.contains('§'));
+
+    let listed = UNCITED_SECTIONS.iter().find(|(name, _)| *name == function);
+    let listed = listed.map_or("", |(_, sections)| *sections);
+
+    let cited = [docs, heading.unwrap_or_default(), listed, module].map(sections);
+    cited.into_iter().find(|sections| !sections.is_empty()).unwrap_or_default()
 }
 
 /// What a mutant does instead of its rule: its row in the table of guards.
@@ -106,6 +121,7 @@ pub fn instead(mutation: Mutation) -> String {
     };
     let mut lines = table.lines().skip_while(|line| !opens(line)).peekable();
     let indent = lines.peek().map_or(0, |line| line.len() - line.trim_start().len());
+
     let mut text = String::new();
     for line in lines {
         let line = line.get(indent..).unwrap_or_default();
@@ -116,6 +132,7 @@ pub fn instead(mutation: Mutation) -> String {
         }
         text.push('\n');
     }
+
     let text = text.trim_start_matches("=> ").trim_end_matches(',');
     match text.strip_prefix("if ").and_then(|rest| rest.split_once(" => ")) {
         Some((when, then)) => format!("if {when} {{\n    {then}\n}}"),
@@ -124,7 +141,7 @@ pub fn instead(mutation: Mutation) -> String {
 }
 
 /// The thesis sections of functions that cite none, in files that cite none.
-const BEYOND: [(&str, &str); 5] = [
+const UNCITED_SECTIONS: [(&str, &str); 5] = [
     ("start", "§3.8"),
     ("is_possible", "§4.1"),
     ("lease_read", "§6.4.1"),

@@ -19,6 +19,9 @@ use stateright::{Expectation, Model, Property};
 
 use super::{choose, clean_up};
 
+/// The exit code of a check that has hit a limit.
+const INCOMPLETE: i32 = 3;
+
 /// A model of a slice that Stateright searches.
 pub(super) trait Searched:
     Model<
@@ -53,8 +56,6 @@ impl Searched for SliceModel {
     }
 
     fn examples(&self) -> Vec<Property<Self>> {
-        let slice = &self.slice;
-        let elects = slice.established.is_none() && slice.max_term > u64::from(slice.led);
         let campaigns = Property::sometimes("a server campaigns", |_, state: &State| {
             state.servers.iter().any(|it| it.node.campaign().is_some())
         });
@@ -73,14 +74,17 @@ impl Searched for SliceModel {
         let leases = Property::sometimes("a leader holds a lease", |model: &Self, state| {
             !model.lease_readers(state).is_empty()
         });
+
+        let slice = &self.slice;
+        let elects = slice.established.is_none() && slice.max_term > u64::from(slice.led);
         let all = [
-            slice.established.is_some().then_some(campaigns),
-            elects.then_some(leads),
-            slice.appends.then_some(commits),
-            (!slice.changes.is_empty()).then_some(joins),
-            slice.lease.and(Some(leases)),
+            (slice.established.is_some(), campaigns),
+            (elects, leads),
+            (slice.appends, commits),
+            (!slice.changes.is_empty(), joins),
+            (slice.lease.is_some(), leases),
         ];
-        all.into_iter().flatten().collect()
+        all.into_iter().filter(|(applies, _)| *applies).map(|(_, example)| example).collect()
     }
 }
 
@@ -118,8 +122,9 @@ impl<M: Searched> Quorate<M> {
 
     /// Starts Stateright's server, and returns its address.
     pub(super) fn start(&self) -> Option<SocketAddr> {
-        let (at, served) =
-            (choose("127.0.0.1:0", false).ok()?, Quorate::new(Arc::clone(&self.model)));
+        let at = choose("127.0.0.1:0", false).ok()?;
+        let served = Quorate::new(Arc::clone(&self.model));
+
         let threads = thread::available_parallelism().map_or(1, usize::from);
         thread::spawn(move || drop(served.checker().threads(threads).serve(at)));
         thread::spawn(end_before_memory_runs_out);
@@ -175,7 +180,8 @@ fn end_before_memory_runs_out() {
     while resident_memory() < Some(most) {
         thread::sleep(std::time::Duration::from_millis(200));
     }
+
     eprintln!("INCOMPLETE: Stateright's search needs more memory. `check` needs far less.");
     clean_up();
-    process::exit(3);
+    process::exit(INCOMPLETE);
 }

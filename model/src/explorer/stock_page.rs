@@ -46,10 +46,12 @@ pub trait StockPage<W>: Send + Sync {
 #[must_use]
 pub fn stock_page<W: Walk>(walk: Arc<W>) -> Option<Box<dyn StockPage<W>>> {
     let (slice, mutation) = walk.searched()?;
-    Some(match slice.actors {
-        true => Box::new(RealRuns::new(walk, Actors::new(slice, Guards::of(mutation)))),
-        false => Box::new(RealRuns::new(walk, SliceModel::new(slice, Guards::of(mutation)))),
-    })
+    let rules = Guards::of(mutation);
+    if slice.actors {
+        Some(Box::new(RealRuns::new(walk, Actors::new(slice, rules))))
+    } else {
+        Some(Box::new(RealRuns::new(walk, SliceModel::new(slice, rules))))
+    }
 }
 
 struct RealRuns<W, M: Searched> {
@@ -84,11 +86,15 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
 
     /// Where each number leads from this place, or from before the start. `None` for a step without effect.
     fn choices(&self, from: Option<&Place<W, M>>) -> Vec<Option<Place<W, M>>> {
-        let (model, runs) = (&self.search.model, self.real_steps(from));
+        let model = &self.search.model;
+        let runs = self.real_steps(from);
         let targets: Vec<State> = runs.iter().map(|run| self.reduced(&run.state)).collect();
+
+        // Each step of the search gets a real step to the same reduced state, if possible an unused one.
         let mut is_numbered = vec![false; runs.len()];
         let place = |stored: Option<M::State>| {
-            let (target, stored) = (model.cluster(stored.as_ref()?), stored?);
+            let stored = stored?;
+            let target = model.cluster(&stored);
             let alike = (0..runs.len()).filter(|at| targets[*at] == target);
             let Some(at) = alike.min_by_key(|at| is_numbered[*at]) else {
                 return Some(Place { stored, run: self.detour(&from?.run, &target)? });
@@ -97,6 +103,8 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
             Some(Place { stored, run: runs[at].clone() })
         };
         let mut places: Vec<_> = self.stored_steps(from).into_iter().map(place).collect();
+
+        // The other real steps get the numbers after these.
         let rest = (0..runs.len()).filter(|at| !is_numbered[*at]);
         places.extend(
             rest.map(|at| Some(Place { stored: model.state(&targets[at]), run: runs[at].clone() })),
@@ -143,10 +151,11 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
 
     /// The step at the end of this path, in the form of Stateright's server. `known` states lie before it.
     fn shown(&self, run: &PathState<W>, path: &[usize], known: usize) -> Value {
-        let told = run.way().into_iter().skip(known).filter_map(PathState::told);
+        let stories = run.states().into_iter().skip(known).filter_map(PathState::story);
         let verdict = |it: &Property<Quorate<M>>| {
             json!([it.expectation, it.name, self.discovers(it, run).then(|| joined(path, "/"))])
         };
+
         let cluster = run.cluster();
         let mut explained = run.explained();
         explained.sort_by_key(|it| Reverse(it.step));
@@ -154,9 +163,10 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
             .iter()
             .map(|it| format!("{} is false here. {}\n\n", it.claim, it.sentences.join(" ")));
         let first = broken.next().unwrap_or_default();
+
         json!({
             "actionIndex": path.last(),
-            "action": joined(told.map(|it| &it.sentence), ". Then "),
+            "action": joined(stories.map(|it| &it.sentence), ". Then "),
             "outcome": format!("{first}{}\n{}", table(&cluster), joined(broken, "")),
             "state": format!("{:#?}", (&cluster.servers, &cluster.net, cluster.clocks, cluster.budget)),
             "fingerprint": link::fingerprint(&*self.walk, &run.state),
@@ -168,7 +178,7 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
 
 fn longer<W: Walk>(run: &PathState<W>, step: (W::Action, W::State)) -> PathState<W> {
     let (action, next) = step;
-    run.then(Arc::new(PathStep { action, next, told: OnceLock::new() }))
+    run.then(Arc::new(PathStep { action, next, story: OnceLock::new() }))
 }
 
 impl<W: Walk, M: Searched> StockPage<W> for RealRuns<W, M> {
@@ -180,7 +190,10 @@ impl<W: Walk, M: Searched> StockPage<W> for RealRuns<W, M> {
         let route = [&[0], steps.get(1..)?].concat();
         let trace = Trace::follow(&route, &[walk.initial()], |it| walk.steps(it)).ok()?;
         let states = [&trace.initial].into_iter().chain(trace.steps.iter().map(|(_, state)| state));
-        let (actions, mut path, mut place) = (trace.actions(), Vec::new(), None);
+
+        let actions = trace.actions();
+        let mut path = Vec::new();
+        let mut place = None;
         for (taken, state) in states.enumerate() {
             let is_next =
                 |it: &Place<W, M>| it.run.state == *state && it.run.actions() == actions[..taken];
@@ -198,7 +211,7 @@ impl<W: Walk, M: Searched> StockPage<W> for RealRuns<W, M> {
 
     fn states(&self, path: &[usize]) -> Option<Value> {
         let from = self.follow(path)?.pop();
-        let known = from.as_ref().map_or(0, |it| it.run.way().len());
+        let known = from.as_ref().map_or(0, |it| it.run.states().len());
         let shown = self.choices(from.as_ref()).into_iter().enumerate().map(|(number, place)| {
             match place {
                 Some(Place { run, .. }) => self.shown(&run, &[path, &[number]].concat(), known),
@@ -217,18 +230,23 @@ impl<W: Walk, M: Searched> StockPage<W> for RealRuns<W, M> {
             .and_then(|it| self.path_of(&self.walk, &link::indices(&it)?))
             .unwrap_or_default();
         let places = self.follow(&path).unwrap_or_default();
+
         let mut rows = Vec::new();
         for (at, property) in self.search.properties().iter().enumerate() {
             let step = places.iter().position(|it| self.discovers(property, &it.run));
             let by_search = || status["properties"][at][2].as_str().map(str::to_owned);
             let found = step.map(|step| joined(&path[..=step], "/")).or_else(by_search);
+
+            // Broken claims come first, then the examples, then the other claims.
             let is_always = property.expectation == Expectation::Always;
             let is_asked = header.claim == Some(property.name);
             let rank = (is_always && found.is_some(), !is_always, is_asked, step);
             rows.push((Reverse(rank), json!([property.expectation, property.name, found])));
         }
+
         rows.sort_by_key(|(rank, _)| *rank);
         status["properties"] = rows.into_iter().map(|(_, row)| row).collect();
+
         // The search reports its latest path with renamed servers.
         status["recent_path"] = status["recent_path"].as_str().map(|_| "Searching").into();
     }

@@ -85,21 +85,25 @@ fn sources(
         kind.and_then(SpecFunction::of_action).into_iter().collect();
     let arrived = events.iter().filter_map(StepEvent::arriving);
     places.extend(arrived.map(|it| SpecFunction::of_message(it.message.body.kind())));
+
     let servers = before.servers.iter().zip(&after.servers);
     let changes = servers.flat_map(|(was, is)| {
-        let (was, is) = (&was.node, &is.node);
-        let (term, role) = (was.current_term() == is.current_term(), is.role().name());
-        let fresh = was.role().name() != role || !term;
+        let was = &was.node;
+        let is = &is.node;
+        let role = is.role().name();
+        let has_new_term = was.current_term() != is.current_term();
+        let enters_role = was.role().name() != role || has_new_term;
         let commits = is.commit_index() > was.commit_index();
         [
-            (fresh && role == RoleName::Candidate, StateChange::Candidate),
-            (fresh && role == RoleName::Leader, StateChange::Elected),
-            (!term && role == RoleName::Follower, StateChange::HigherTerm),
+            (enters_role && role == RoleName::Candidate, StateChange::Candidate),
+            (enters_role && role == RoleName::Leader, StateChange::Elected),
+            (has_new_term && role == RoleName::Follower, StateChange::HigherTerm),
             (commits && is.is_leader(), StateChange::LeaderCommits),
             (commits && !is.is_leader(), StateChange::FollowerCommits),
         ]
     });
     places.extend(changes.filter(|(is, _)| *is).map(|(_, change)| SpecFunction::of_change(change)));
+
     let mut seen = BTreeSet::new();
     places.retain(|place| seen.insert(*place));
     places
@@ -114,12 +118,42 @@ pub(super) fn of_slice(
     after: &State,
 ) -> StepStory {
     let explained = model.explain(before, action);
+    let mut events = events_of_action(action, explained.request);
+    if let Some(id) = explained.actor {
+        events.extend(notes(before, after, id));
+    }
+
+    let at_once = model.slice.delivers_at_once();
+    events.extend(explained.sent.iter().map(|(envelope, fate)| match fate {
+        Fate::Arrives if at_once => StepEvent::Passes(*envelope),
+        Fate::Arrives | Fate::Parked => StepEvent::Leaves(*envelope),
+        Fate::Lost => StepEvent::IsLost(*envelope),
+    }));
+    events.extend(notes_of_others(before, after, explained.actor));
+
+    let kind = match action {
+        // When a leader's timeout passes, the leader checks its quorum.
+        Action::Timeout(id, _) if before.server(id).node.is_leader() => "Tick",
+        _ => ACTION_KINDS[action.kind()],
+    };
+    let sources = sources(Some(kind), &events, before, after);
+
+    let index = |event: &Event| match event {
+        Event::ReadAnswered { index, .. } => *index,
+        _ => None,
+    };
+    let served = explained.reads.iter().filter_map(index).max();
+    StepStory { sentence: narrate::step(model, before, action, after), events, sources, served }
+}
+
+/// The events of the action itself, without its results. `request` is the request that it sends.
+fn events_of_action(action: Action, request: Option<Interned<Envelope>>) -> Vec<StepEvent> {
     let at = |id: NodeId, label: &str| vec![StepEvent::At(id, label.to_owned())];
-    let mut events: Vec<StepEvent> = match action {
+    match action {
         Action::Deliver(envelope, _) => vec![StepEvent::Arrives(envelope)],
-        Action::Exchange(..) => explained.request.map(StepEvent::Passes).into_iter().collect(),
-        Action::Park(..) => explained.request.map(StepEvent::Leaves).into_iter().collect(),
-        Action::Lose(..) => explained.request.map(StepEvent::IsLost).into_iter().collect(),
+        Action::Exchange(..) => request.map(StepEvent::Passes).into_iter().collect(),
+        Action::Park(..) => request.map(StepEvent::Leaves).into_iter().collect(),
+        Action::Lose(..) => request.map(StepEvent::IsLost).into_iter().collect(),
         Action::AdvanceAll | Action::Heal | Action::Break => {
             vec![StepEvent::Everywhere(action.to_string())]
         }
@@ -137,29 +171,7 @@ pub(super) fn of_slice(
         Action::Crash(id, _) => at(id, CRASH),
         Action::TakeSnapshot(id, _) => at(id, "snapshot"),
         Action::StopMoving(id, _) => at(id, "stops moving"),
-    };
-    if let Some(id) = explained.actor {
-        events.extend(notes(before, after, id));
     }
-    let at_once = model.slice.delivers_at_once();
-    events.extend(explained.sent.iter().map(|(envelope, fate)| match fate {
-        Fate::Arrives if at_once => StepEvent::Passes(*envelope),
-        Fate::Arrives | Fate::Parked => StepEvent::Leaves(*envelope),
-        Fate::Lost => StepEvent::IsLost(*envelope),
-    }));
-    events.extend(notes_of_others(before, after, explained.actor));
-    let kind = match action {
-        // When a leader's timeout passes, the leader checks its quorum.
-        Action::Timeout(id, _) if before.server(id).node.is_leader() => "Tick",
-        _ => ACTION_KINDS[action.kind()],
-    };
-    let sources = sources(Some(kind), &events, before, after);
-    let index = |event: &Event| match event {
-        Event::ReadAnswered { index, .. } => *index,
-        _ => None,
-    };
-    let served = explained.reads.iter().filter_map(index).max();
-    StepStory { sentence: narrate::step(model, before, action, after), events, sources, served }
 }
 
 /// Describes the step in which the network loses this message.
@@ -195,18 +207,25 @@ fn notes_of_others(before: &State, after: &State, actor: Option<NodeId>) -> Vec<
 
 /// Short labels for the changes at a server.
 fn notes(before: &State, after: &State, id: NodeId) -> Vec<StepEvent> {
-    let (was, is) = (&before.server(id).node, &after.server(id).node);
+    let was = &before.server(id).node;
+    let is = &after.server(id).node;
     let term = is.current_term();
     let mut notes = Vec::new();
+
     if was.role().name() != is.role().name() {
         notes.push(format!("{} t{term}", is.role().name().to_string().to_lowercase()));
     } else if was.current_term() != term {
         notes.push(format!("term {term}"));
     }
-    let vote = is.voted_for().filter(|_| was.hard_state() != is.hard_state());
-    notes.extend(vote.map(|it| {
-        if it == id { "votes for itself".to_owned() } else { format!("votes for n{it}") }
-    }));
+
+    if was.hard_state() != is.hard_state() {
+        match is.voted_for() {
+            Some(it) if it == id => notes.push("votes for itself".to_owned()),
+            Some(it) => notes.push(format!("votes for n{it}")),
+            None => {}
+        }
+    }
+
     if (was.log().last(), was.log().base()) != (is.log().last(), is.log().base()) {
         notes.push(format!("log {}", log(is.log())));
     }

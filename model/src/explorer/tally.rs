@@ -23,10 +23,12 @@ pub(super) fn won(election: &WonElection) -> String {
 
 pub(super) fn committed(commit: &LeaderCommit) -> String {
     let LeaderCommit { step, leader, term, first, last, holders, configuration, quorum } = commit;
-    let what = match *first == last.index {
-        true => format!("entry {}", last.index),
-        false => format!("entries {first} to {}", last.index),
+    let what = if *first == last.index {
+        format!("entry {}", last.index)
+    } else {
+        format!("entries {first} to {}", last.index)
     };
+
     format!(
         "n{leader} committed {what} in step {step}, leading term {term}, counting the copies of \
          {}: {}.",
@@ -39,25 +41,29 @@ pub(super) fn committed(commit: &LeaderCommit) -> String {
 fn tally(quorum: Option<usize>, configuration: &Configuration, counted: &Set<NodeId>) -> String {
     let half = |name: &str, voters: &Set<NodeId>| {
         let has = voters.iter().filter(|id| counted.contains(id)).count();
-        let (all, need) = (voters.len(), needed(quorum, voters.len()));
+        let all = voters.len();
+        let need = needed(quorum, voters.len());
         format!("{has} of {all} {name} ({need} needed)")
     };
-    match configuration.is_joint() {
-        false => half("voters", &configuration.voters),
-        true => format!(
+
+    if configuration.is_joint() {
+        format!(
             "{}, and {}",
             half("old voters", &configuration.outgoing),
             half("new voters", &configuration.voters)
-        ),
+        )
+    } else {
+        half("voters", &configuration.voters)
     }
 }
 
 /// The size of a quorum in this configuration.
 pub(super) fn needs(configuration: &Configuration) -> String {
     let half = |voters: &Set<NodeId>| format!("{} of {}", voters.len() / 2 + 1, list(voters));
-    match configuration.is_joint() {
-        false => half(&configuration.voters),
-        true => format!("{}, and {}", half(&configuration.outgoing), half(&configuration.voters)),
+    if configuration.is_joint() {
+        format!("{}, and {}", half(&configuration.outgoing), half(&configuration.voters))
+    } else {
+        half(&configuration.voters)
     }
 }
 

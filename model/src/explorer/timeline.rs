@@ -33,10 +33,12 @@ struct Bar {
 
 impl<R: Rules> Evidence<'_, R> {
     pub(super) fn timeline(&self, lease: &LateLease<'_>, inequality: Option<String>) -> Timeline {
-        let (LateLease { holder, election, .. }, states) = (*lease, || 0..=self.step);
+        let LateLease { holder, election, .. } = *lease;
+        let states = || 0..=self.step;
         let is_held = |step: usize| self.leases[step].iter().any(|it| it.holder == holder);
         let leads =
             |step: usize| step >= election.step && self.node(step, election.leader).is_leader();
+
         let bar = |kind, label, covers| Bar { kind, label, covers, notes: Vec::new() };
         let others = self.after.servers.iter().map(|it| it.node.id()).filter(|id| *id != holder);
         let mut bars =
@@ -44,6 +46,7 @@ impl<R: Rules> Evidence<'_, R> {
         bars.extend(others.map(|id| self.promise_bar(lease, id)));
         let office = format!("n{} leads term {}", election.leader, election.term);
         bars.push(bar("office", office, states().map(leads).collect()));
+
         Timeline {
             bars,
             overlap: states().map(|step| is_held(step) && step >= election.step).collect(),
@@ -58,17 +61,24 @@ impl<R: Rules> Evidence<'_, R> {
         for step in 0..=self.step {
             let counts =
                 self.node(step, id).current_term() <= lease.term || covers.last() == Some(&true);
-            covers.push(counts && self.is_bound(step, id));
+            covers.push(counts && self.has_promise(step, id));
         }
+
         let vote = self.vote_step(id, lease.election);
-        let note = |step: usize| match covers[step - 1] && !covers[step] {
-            _ if vote == Some(step) => Some((step, "votes")),
-            _ if self.has_label(step, id, CRASH) => Some((step, "restarts")),
-            true if self.has_label(step, id, LAPSE) => Some((step, "ends early")),
-            true => Some((step, "ends")),
-            false => None,
-        };
-        let notes = (1..=self.step).filter_map(note).collect();
+        let mut notes = Vec::new();
+        for step in 1..=self.step {
+            let ends = covers[step - 1] && !covers[step];
+            if vote == Some(step) {
+                notes.push((step, "votes"));
+            } else if self.has_label(step, id, CRASH) {
+                notes.push((step, "restarts"));
+            } else if ends && self.has_label(step, id, LAPSE) {
+                notes.push((step, "ends early"));
+            } else if ends {
+                notes.push((step, "ends"));
+            }
+        }
+
         Bar { kind: "promise", label: format!("n{id}'s promise"), covers, notes }
     }
 }

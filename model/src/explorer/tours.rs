@@ -39,17 +39,21 @@ impl Tour {
     pub fn walk(&self, position: usize) -> Option<ActorWalk> {
         let mutation = self.mutant.as_deref().and_then(Mutation::named);
         let mut walk = ActorWalk::of(&slices::named(&self.slice)?, mutation)?;
-        let way = walk.follow(&self.steps).ok()?;
+        let trace = walk.follow(&self.steps).ok()?;
+
         let wanted = ClaimSet::of(claim_named(&self.shows).as_slice());
         let title = match mutation {
-            Some(mutation) => format!("{} fails. {}", walk.broken(&way, wanted)?, mutation.about()),
-            None => {
-                let happens = walk.sometimes(way.end()).contains(&(&self.shows, true));
-                happens.then(|| capital(&self.shows))?
+            Some(mutation) => {
+                format!("{} fails. {}", walk.broken(&trace, wanted)?, mutation.about())
             }
+            None if walk.sometimes(trace.end()).contains(&(&self.shows, true)) => {
+                capital(&self.shows)
+            }
+            None => return None,
         };
+
         walk.name_tour(position, title);
-        walk.show(&way, wanted);
+        walk.show(&trace, wanted);
         Some(walk)
     }
 }

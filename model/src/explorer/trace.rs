@@ -45,6 +45,7 @@ impl TraceWalk {
             bounds: format!("{servers} servers, {steps} recorded steps"),
             ..PageHeader::default()
         };
+
         let mut walk = TraceWalk { header, trial: None, claims, states };
         let actions: Vec<usize> = (1..=steps).collect();
         walk.header.trace = link::hash(&walk, &walk.header, &actions);
@@ -59,6 +60,7 @@ impl TraceWalk {
             let sentence = narrate::step(model, &states[states.len() - 1].1, *action, after);
             states.push((sentence, after.clone()));
         }
+
         let claims = ClaimSet::of(&[*claim]);
         states[trace.steps.len()].1.broken = claims;
         let about = format!("{}, with {}", model.slice.about, model.slice.election);
@@ -82,7 +84,9 @@ impl TraceWalk {
         let (setup, _) = SimulationTrace::parse(text)?;
         let mut walk = TraceWalk::new(name, &setup.to_string(), setup.claims(), states);
         walk.header = walk.header.with_note_of(release);
-        let (params, mutation) = (setup.cluster().params(), setup.mutation);
+
+        let params = setup.cluster().params();
+        let mutation = setup.mutation;
         let trial = Trial { params, mutation, quorums: QuorumSizes::MAJORITIES, timed: false };
         Ok(TraceWalk { trial: Some(trial), ..walk.opened_from(text) })
     }

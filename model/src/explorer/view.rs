@@ -139,9 +139,11 @@ pub struct MessageView {
 #[must_use]
 pub(super) fn state(state: &State, mut claims: Vec<ClaimView>) -> StateView {
     claims.sort_by_key(|verdict| verdict.holds);
+
     let ids = || state.servers.iter().map(|server| server.node.id());
     let cut = ids().flat_map(|from| ids().map(move |to| (from, to)));
     let cut = cut.filter(|(from, to)| !state.budget.is_open(*from, *to));
+
     let left = [
         ("crash", "crashes", state.budget.crashes),
         ("command", "commands", state.budget.commands),
@@ -152,6 +154,7 @@ pub(super) fn state(state: &State, mut claims: Vec<ClaimView>) -> StateView {
         ("transfer", "transfers", state.budget.transfers),
     ];
     let left = left.into_iter().filter(|(_, _, n)| *n > 0);
+
     StateView {
         served: None,
         nodes: state.servers.iter().map(|server| node(state, server)).collect(),
@@ -189,6 +192,7 @@ fn node(state: &State, server: &Server) -> NodeView {
         let envelope = Envelope { from: node.id(), to: *to, message: said.clone() };
         format!("to n{to}: {}", message(&envelope))
     });
+
     NodeView {
         name: name(node.id()),
         role: node.role().name().to_string(),
@@ -214,10 +218,11 @@ fn node(state: &State, server: &Server) -> NodeView {
 fn promise(state: &State, server: &Server) -> Option<String> {
     let until = server.node.promised_until();
     let left = until.0.checked_sub(PRESENT.0).filter(|left| *left > 0)?;
-    Some(match state.clocks.has_time() {
-        true => format!("for {} more", ticks(left)),
-        false => "in force".to_owned(),
-    })
+    if state.clocks.has_time() {
+        Some(format!("for {} more", ticks(left)))
+    } else {
+        Some("in force".to_owned())
+    }
 }
 
 fn peer((id, peer): (&NodeId, &Progress)) -> PeerView {
@@ -227,7 +232,8 @@ fn peer((id, peer): (&NodeId, &Progress)) -> PeerView {
         Pace::Replicate(sent) => format!("streams, {} not answered", sent.len()),
         Pace::Snapshot(index) => format!("is sent a snapshot up to {index}"),
     };
-    let (next, matched) = (peer.next_index.0, peer.match_index.0);
+    let next = peer.next_index.0;
+    let matched = peer.match_index.0;
     PeerView { name: name(*id), next, matched, pace }
 }
 
@@ -261,6 +267,7 @@ fn notes(node: &Node) -> Vec<String> {
             reads.chain(transfer.map(|it| format!("transfers leadership to n{}", it.to))).collect()
         }
     };
+
     let asks = node.forwards().iter().map(|forward| forward.token);
     notes.extend(asks.map(|token| format!("asks its leader for read {token}")));
     notes
@@ -272,6 +279,7 @@ fn write(write: &Write) -> String {
         let vote = hard_state.voted_for.map_or("no vote".to_owned(), |id| format!("vote n{id}"));
         parts.push(format!("term {}, {vote}", hard_state.current_term));
     }
+
     match &write.snapshot {
         Some(SnapshotWrite::Compact(snapshot)) => {
             parts.push(format!("snapshot up to {:?}", snapshot.last));
@@ -281,6 +289,7 @@ fn write(write: &Write) -> String {
         }
         None => {}
     }
+
     if let Some(log) = &write.log {
         let terms: Vec<_> = log.entries.ids(log.keep).map(|id| format!("t{}", id.term)).collect();
         let kept = format!("log after {}", log.keep);

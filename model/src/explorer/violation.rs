@@ -60,10 +60,11 @@ impl ViolationStory {
     pub fn of_file(text: &str) -> Option<Result<ViolationStory, ViolationFileError>> {
         let text = text.trim_start_matches('\u{feff}').trim_start();
         if let Ok(step) = serde_json::from_str(text) {
-            return Some(checked(step).map(tell));
+            return Some(checked(step).map(explain));
         }
+
         let (name, _) = BrokenStep::FILE_HEADER.split_once(' ')?;
-        text.starts_with(name).then(|| read(text).map(tell))
+        if text.starts_with(name) { Some(read(text).map(explain)) } else { None }
     }
 }
 
@@ -73,6 +74,7 @@ fn read(text: &str) -> Result<BrokenStep, ViolationFileError> {
     if header != BrokenStep::FILE_HEADER {
         return Err(ViolationFileError::Version(header.escape_debug().take(40).collect()));
     }
+
     let digits: String = lines.filter(|line| !line.starts_with('#')).collect();
     let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
     let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
@@ -87,7 +89,9 @@ fn checked(step: BrokenStep) -> Result<BrokenStep, ViolationFileError> {
     if !is_plausible(&step) {
         return Err(ViolationFileError::Damaged);
     }
-    let (theirs, ours) = (step.to_string(), step.finding().to_string());
+
+    let theirs = step.to_string();
+    let ours = step.finding().to_string();
     if theirs != ours || step.finding().claims.is_empty() {
         return Err(ViolationFileError::Disagrees(theirs.escape_debug().to_string(), ours));
     }
@@ -103,7 +107,8 @@ fn is_plausible(step: &BrokenStep) -> bool {
         _ => true,
     };
     let are_short = |sent: &[Outgoing]| sent.iter().all(|it| is_short(&it.message.body));
-    let messages = match step.observed() {
+
+    let has_short_messages = match step.observed() {
         Observation::Step { input: Input::Receive(it), .. } if !is_short(&it.message.body) => false,
         Observation::AnyStep { input: AnyInput::Base(Input::Receive(it)), .. }
             if !is_short(&it.message.body) =>
@@ -116,53 +121,89 @@ fn is_plausible(step: &BrokenStep) -> bool {
         Observation::Poll { request, .. } => are_short(request.as_slice()),
         _ => return true,
     };
-    messages && step.before().log().is_contiguous() && commit_bound(step.before())
+    has_short_messages && step.before().log().is_contiguous() && commit_bound(step.before())
 }
 
-/// A node after a step, the effects of the step, and its added messages.
-type Outcome = (Node, Effects, Vec<AddedOutgoing>);
+/// The result of a step.
+struct Outcome {
+    node: Node,
+    effects: Effects,
+    added: Vec<AddedOutgoing>,
+}
 
-/// The time of the step, its input in words, what the node made of it, and what the correct rules do.
-fn replay(step: &BrokenStep) -> (Instant, String, Outcome, Outcome) {
+impl Outcome {
+    fn without_effects(node: &Node) -> Outcome {
+        Outcome { node: node.clone(), effects: Effects::default(), added: Vec::new() }
+    }
+}
+
+/// A failed step beside the same step under the correct rules.
+struct Replay {
+    now: Instant,
+    /// The input in words.
+    input: String,
+    taken: Outcome,
+    correct: Outcome,
+}
+
+fn replay(step: &BrokenStep) -> Replay {
     let protocol = Protocol { rules: Sound, params: step.params() };
-    let (mut node, mut correct) = (step.before().clone(), Effects::default());
-    let (mut withheld, mut due) = (Vec::new(), Vec::new());
-    let (now, what, taken) = match step.observed() {
+    let mut correct = Outcome::without_effects(step.before());
+
+    match step.observed() {
         Observation::Step { moment, input, after, effects } => {
-            due = protocol.step_any(&mut node, *moment, input.clone().into(), &mut correct);
-            (moment.now, narrate::input(input), (after.clone(), (**effects).clone()))
+            let any_input = input.clone().into();
+            correct.added =
+                protocol.step_any(&mut correct.node, *moment, any_input, &mut correct.effects);
+            let taken =
+                Outcome { node: after.clone(), effects: (**effects).clone(), added: Vec::new() };
+            Replay { now: moment.now, input: narrate::input(input), taken, correct }
         }
         Observation::AnyStep { moment, input, after, effects, added } => {
-            due = protocol.step_any(&mut node, *moment, input.clone(), &mut correct);
-            withheld.clone_from(added);
-            (moment.now, narrate::any_input(input), (after.clone(), (**effects).clone()))
+            correct.added =
+                protocol.step_any(&mut correct.node, *moment, input.clone(), &mut correct.effects);
+            let taken =
+                Outcome { node: after.clone(), effects: (**effects).clone(), added: added.clone() };
+            Replay { now: moment.now, input: narrate::any_input(input), taken, correct }
         }
         Observation::Poll { now, after, request } => {
-            let room = |it: &Outgoing| match &it.message.body {
-                Body::AppendEntries { prev, entries, .. } => {
-                    entries.last_index(prev.index).0.saturating_sub(prev.index.0)
-                }
-                _ => 1,
-            };
-            let poll = |it: &Outgoing| {
-                protocol.poll_transmit(&mut node, it.to, *now, Limit { entries: room(it) })
-            };
-            correct.send.extend(request.as_ref().and_then(poll));
-            let effects = Effects { send: request.iter().cloned().collect(), ..Effects::default() };
-            (*now, "the driver asks for the next request".to_owned(), (after.clone(), effects))
+            let mut taken = Outcome::without_effects(after);
+            if let Some(request) = request {
+                taken.effects.send.push(request.clone());
+                let due =
+                    protocol.poll_transmit(&mut correct.node, request.to, *now, limit_of(request));
+                correct.effects.send.extend(due);
+            }
+            let input = "the driver asks for the next request".to_owned();
+            Replay { now: *now, input, taken, correct }
         }
         Observation::Start { now } => {
-            node = protocol.start(node.id(), step.disk().clone(), Moment { now: *now, draw: 0 });
-            (*now, "the node starts".to_owned(), (step.before().clone(), Effects::default()))
+            let moment = Moment { now: *now, draw: 0 };
+            correct.node = protocol.start(step.before().id(), step.disk().clone(), moment);
+            let taken = Outcome::without_effects(step.before());
+            Replay { now: *now, input: "the node starts".to_owned(), taken, correct }
         }
         other => unreachable!("this program is built with the types that it reads: {other:?}"),
-    };
-    (now, what, (taken.0, taken.1, withheld), (node, correct, due))
+    }
 }
 
-fn tell(step: BrokenStep) -> ViolationStory {
-    let (now, what, taken, correct) = replay(&step);
-    let (finding, params, id) = (step.finding(), step.params(), step.before().id());
+/// A limit with room for as many entries as this request has.
+fn limit_of(request: &Outgoing) -> Limit {
+    let entries = match &request.message.body {
+        Body::AppendEntries { prev, entries, .. } => {
+            entries.last_index(prev.index).0.saturating_sub(prev.index.0)
+        }
+        _ => 1,
+    };
+    Limit { entries }
+}
+
+fn explain(step: BrokenStep) -> ViolationStory {
+    let Replay { now, input, taken, correct } = replay(&step);
+
+    let finding = step.finding();
+    let params = step.params();
+    let id = step.before().id();
     let lease = params
         .lease
         .map_or("no lease".to_owned(), |it| format!("a lease of {}", millis(it.duration.0)));
@@ -171,20 +212,15 @@ fn tell(step: BrokenStep) -> ViolationStory {
          election timeout of {} and {lease}.",
         millis(params.election_timeout.0),
     );
+
     let earlier = step.recent().map(|(at, input)| [relative(*at, now), narrate::input(input)]);
-    let inputs = earlier.chain([["this step".to_owned(), what]]).collect();
-    let columns = [step.before(), &taken.0, &correct.0].map(|node| fields(node, now));
-    let [before, after, should] = columns;
-    let rows = before.into_iter().zip(after).zip(should);
-    let rows = rows.map(|(((name, before), (_, after)), (_, should))| {
-        [name.to_owned(), before, after, should]
-    });
-    let headings = ["", "before", "after", "after a correct step"].map(str::to_owned);
-    let states = [headings].into_iter().chain(rows).collect();
+    let inputs = earlier.chain([["this step".to_owned(), input]]).collect();
+    let states = state_table(step.before(), &taken.node, &correct.node, now);
     let effects = vec![
         ["withheld".to_owned(), effects(&taken, now)],
         ["a correct step".to_owned(), effects(&correct, now)],
     ];
+
     let claims = finding.claims.iter().map(|it| [it.name(), it.entry().sentence]);
     let guard = finding.guard.map(|guard| [guard, meaning(guard).unwrap_or_default()]);
     let added = finding.added.map(|it| [it.to_string(), it.sentence().to_owned()]);
@@ -193,8 +229,19 @@ fn tell(step: BrokenStep) -> ViolationStory {
     ViolationStory { step, summary, inputs, states, effects, broken, in_proof }
 }
 
+fn state_table(before: &Node, after: &Node, correct: &Node, now: Instant) -> Vec<[String; 4]> {
+    let [before, after, correct] = [before, after, correct].map(|node| fields(node, now));
+
+    let mut rows = vec![["", "before", "after", "after a correct step"].map(str::to_owned)];
+    for (((name, before), (_, after)), (_, correct)) in before.into_iter().zip(after).zip(correct) {
+        rows.push([name.to_owned(), before, after, correct]);
+    }
+    rows
+}
+
 fn fields(node: &Node, now: Instant) -> [(&'static str, String); 9] {
-    let (log, none) = (node.log(), || "-".to_owned());
+    let log = node.log();
+    let none = || "-".to_owned();
     let peers = node.leadership().into_iter().flat_map(|leadership| &leadership.peers);
     let heard =
         peers.filter_map(|(id, it)| Some(format!("n{id}: {}", relative(it.heard.sent?, now))));
@@ -213,34 +260,39 @@ fn fields(node: &Node, now: Instant) -> [(&'static str, String); 9] {
     ]
 }
 
-fn effects((node, effects, added): &Outcome, now: Instant) -> String {
+fn effects(Outcome { node, effects, added }: &Outcome, now: Instant) -> String {
     let mut all = Vec::new();
     if let Some(write) = effects.persist.as_ref().map(|persist| &persist.write) {
-        let vote = |id| format!("the vote for n{id}");
-        all.extend(write.hard_state.map(|it| {
-            let vote = it.voted_for.map_or("no vote".to_owned(), vote);
-            format!("write term {} and {vote}", it.current_term)
-        }));
-        all.extend(
-            write
-                .snapshot
-                .as_ref()
-                .map(|it| format!("write a snapshot up to {:?}", it.snapshot().last)),
-        );
-        all.extend(write.log.as_ref().map(|it| {
-            format!("write the entries after {} up to {}", it.keep, it.entries.last_index(it.keep))
-        }));
+        if let Some(hard_state) = write.hard_state {
+            let vote = hard_state
+                .voted_for
+                .map_or("no vote".to_owned(), |id| format!("the vote for n{id}"));
+            all.push(format!("write term {} and {vote}", hard_state.current_term));
+        }
+        if let Some(snapshot) = &write.snapshot {
+            all.push(format!("write a snapshot up to {:?}", snapshot.snapshot().last));
+        }
+        if let Some(log) = &write.log {
+            all.push(format!(
+                "write the entries after {} up to {}",
+                log.keep,
+                log.entries.last_index(log.keep)
+            ));
+        }
     }
+
     all.extend(effects.publish.map(|view| match view.lease_until {
         Some(Instant(u64::MAX)) => "publish a lease without end".to_owned(),
         Some(until) => format!("publish a lease that ends {}", relative(until, now)),
         None => "publish a view without a lease".to_owned(),
     }));
+
     for sent in &effects.send {
         let envelope = Envelope { from: node.id(), to: sent.to, message: sent.message.clone() };
         all.push(format!("send n{} {}", sent.to, message(&envelope)));
     }
     all.extend(added.iter().map(|sent| sent.envelope.to_string()));
+
     all.extend(effects.commit.map(|index| format!("apply the entries up to {index}")));
     let served = effects.reads.iter().filter_map(|read| read.outcome.ok());
     all.extend(served.map(|index| format!("serve a read at {index}")));
@@ -260,7 +312,9 @@ fn relative(at: Instant, now: Instant) -> String {
 
 /// Each step of the proof's page that has this guard, with the guard's lines.
 fn lines_of_guard(guard: &str) -> Vec<String> {
-    let (mut step, mut found, start) = ("", Vec::new(), format!("  guard {guard}:"));
+    let mut step = "";
+    let mut found = Vec::new();
+    let start = format!("  guard {guard}:");
     let mut lines = PAGE.lines().peekable();
     while let Some(line) = lines.next() {
         if line.starts_with("step ") {

@@ -194,7 +194,8 @@ pub struct MutantView {
 
 impl MutantView {
     pub(crate) fn of(mutation: Mutation, claim: Claim) -> MutantView {
-        let (name, about) = (mutation.name(), mutation.about());
+        let name = mutation.name();
+        let about = mutation.about();
         let says = claim.entry().sentence;
         MutantView { name, about, bugs: mutation.bugs(), claim: claim.name(), says }
     }
