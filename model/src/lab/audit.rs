@@ -80,22 +80,26 @@ pub(super) fn catalogue() -> String {
         rule: mutation.guard().name(),
         steps: steps(*mutation),
     };
+
     json(&Catalogue {
         scenes: SCENES.iter().map(|scene| [scene.id, scene.title]).collect(),
         not_claimed: not_claimed(),
-        claims: Claim::ALL.into_iter().map(|claim| judged(claim, &record)).collect(),
+        claims: Claim::ALL.into_iter().map(|claim| audited_claim(claim, &record)).collect(),
         mutants: Mutation::ALL.iter().map(mutant).collect(),
     })
 }
 
-fn judged(claim: Claim, record: &Record) -> AuditedClaim {
+fn audited_claim(claim: Claim, record: &Record) -> AuditedClaim {
     let results = &record.results;
-    let (entry, (holds, _)) = (claim.entry(), slices_of(claim, results));
+    let entry = claim.entry();
+    let (holds, _) = slices_of(claim, results);
     let states = holds.iter().filter_map(|slice| results.of(slice.name)).map(|found| found.unique);
+
     let sound =
         holds.iter().filter(|slice| slice.declared == Declared::Exhausted && is_quick(slice));
     // A cluster of three shows more than a smaller one.
     let small = sound.min_by_key(|slice| (slice.servers < 3, slice.pinned));
+
     AuditedClaim {
         name: claim.name(),
         says: entry.sentence,
@@ -120,18 +124,21 @@ fn not_claimed() -> Vec<[String; 2]> {
 
 /// The functions of the specification as JSON, by the keys that notes and counterexamples use.
 pub(super) fn sources() -> String {
-    let explained = |(key, source): (&'static String, &'static FunctionSource)| {
-        let asks = |guard: &&Guard| {
-            SpecFunction::of_guard(**guard).key() == *key
-                || source.text.contains(&format!(".{}(", guard.name()))
-        };
-        let guards: Vec<Guard> = Guard::ALL.iter().filter(asks).copied().collect();
-        let mutants = || Mutation::ALL.iter().filter(|mutation| guards.contains(&mutation.guard()));
-        let mut claims: Vec<&str> = mutants().map(|mutation| mutation.killer().name()).collect();
-        claims.sort_unstable();
-        claims.dedup();
-        let mutants = mutants().map(|mutation| mutation.name()).collect();
-        (key.as_str(), AuditedFunction { source, claims, mutants })
+    let functions = SOURCES.iter().map(|(key, source)| (key, audited_function(key, source)));
+    json(&functions.collect::<BTreeMap<_, _>>())
+}
+
+fn audited_function<'a>(key: &str, source: &'a FunctionSource) -> AuditedFunction<'a> {
+    let is_or_calls = |guard: &&Guard| {
+        SpecFunction::of_guard(**guard).key() == key
+            || source.text.contains(&format!(".{}(", guard.name()))
     };
-    json(&SOURCES.iter().map(explained).collect::<BTreeMap<_, _>>())
+    let guards: Vec<Guard> = Guard::ALL.iter().filter(is_or_calls).copied().collect();
+
+    let mutants = || Mutation::ALL.iter().filter(|mutation| guards.contains(&mutation.guard()));
+    let mut claims: Vec<&str> = mutants().map(|mutation| mutation.killer().name()).collect();
+    claims.sort_unstable();
+    claims.dedup();
+    let mutants = mutants().map(|mutation| mutation.name()).collect();
+    AuditedFunction { source, claims, mutants }
 }

@@ -84,6 +84,7 @@ pub fn save(folder: &Path) -> io::Result<()> {
     let engine = engine()?;
     fs::create_dir_all(folder.join("break"))?;
     fs::write(folder.join("quorate-lab.wasm"), engine)?;
+
     let names = breaks().map(|mutation| format!("break/{}.json", mutation.name()));
     let counterexamples = names.filter_map(|path| counterexample(&path));
     for file in files().into_iter().chain(counterexamples) {
@@ -101,6 +102,7 @@ fn engine() -> io::Result<Vec<u8>> {
             "this needs the sources of the lab: run it in a clone of the repository",
         ));
     }
+
     let target = root.join("target");
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--locked", "--package", "quorate-lab", "--profile", "page"]);

@@ -13,7 +13,7 @@ use serde::Serialize;
 /// Larger slices would keep the person waiting.
 const MOST_STATES: u64 = 400_000;
 /// The longest run.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// Only one check runs at a time.
 static ALONE: Mutex<()> = Mutex::new(());
@@ -40,8 +40,10 @@ pub(super) fn is_quick(slice: &Slice) -> bool {
 /// # Errors
 /// A sentence for the person, if there is no such slice, it is too large, or another check is running.
 pub(super) fn check_again(asked: &str) -> Result<String, String> {
-    let (name, claim) =
-        asked.split_once('/').map_or((asked, None), |(name, claim)| (name, Some(claim)));
+    let (name, claim) = match asked.split_once('/') {
+        Some((name, claim)) => (name, Some(claim)),
+        None => (asked, None),
+    };
     let slice = slices::named(name).ok_or_else(|| format!("There is no slice {name}."))?;
     let checked = |claim| {
         let found = claim_named(claim).filter(|it| slice.claims.contains(*it));
@@ -51,6 +53,7 @@ pub(super) fn check_again(asked: &str) -> Result<String, String> {
     if !is_quick(&slice) {
         return Err(format!("The slice {name} is large. Run: quorate-model check {name}"));
     }
+
     // Waiting here would keep a worker of the server from answering other requests.
     let _alone = match ALONE.try_lock() {
         Ok(alone) => alone,
@@ -60,13 +63,15 @@ pub(super) fn check_again(asked: &str) -> Result<String, String> {
             return Err("Another check is running. Try again when it has ended.".to_owned());
         }
     };
-    let watch = CheckOptions {
+
+    let options = CheckOptions {
         threads: available_parallelism().map_or(1, usize::from),
-        time_limit: Some(PATIENCE),
+        time_limit: Some(TIME_LIMIT),
         stateright: false,
         progress: &|_| {},
     };
-    let run = check(slice, &watch);
+    let run = check(slice, &options);
+
     let result = LiveResult {
         slice: slice.name,
         bounds: slice.bounds(),

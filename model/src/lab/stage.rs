@@ -30,7 +30,7 @@ const RECORDED: &str = include_str!("../../counterexamples.txt");
 
 /// How long a step takes on the stage, and how long a message takes in it, in microseconds.
 const STEP: i64 = 240_000;
-const PASSES: i64 = 90_000;
+const LATENCY: i64 = 90_000;
 
 /// A mutant's shortest counterexample, as the page receives it.
 #[derive(Serialize)]
@@ -83,9 +83,11 @@ impl Break {
         let model = SliceModel::new(slice, Guards::broken(mutation));
         let trace = scenario.violation(&model).ok()?;
         let actions = trace.actions();
+
         let walk = |mutation| SliceWalk::of(slice, mutation).starting_at(trace.initial.clone());
         let explained = explain(walk(Some(mutation)), &actions)?;
         let explained = explained.into_iter().find(|it| it.claim == scenario.claim.name())?;
+
         let taken = trace.steps.into_iter().map(Some).collect();
         let sound = walk(None);
         let followed = scenario.follow(sound.model(), &trace.initial);
@@ -128,15 +130,18 @@ fn staged(
     let servers = start.servers.len() as u64;
     let own = SCENES.last().expect("there are scenes");
     let settings = SceneSetup { servers, end: (ends / 1_000) as u64, ..SceneSetup::of(own) };
+
     let ids =
         || (0..servers as usize).flat_map(|from| (0..servers as usize).map(move |to| (from, to)));
     let cut = |(from, to): &(usize, usize)| {
         !start.budget.is_open(NodeId(*from as u64), NodeId(*to as u64))
     };
+
     // The page shows the broken guard itself, so it needs no list of guards.
-    let lists = |sentence: &&str| sentence.starts_with(GUARDS_CHECKED);
-    let said = explained.sentences.iter().map(String::as_str).filter(|it| !lists(it));
+    let said =
+        explained.sentences.iter().map(String::as_str).filter(|it| !it.starts_with(GUARDS_CHECKED));
     let said: Vec<&str> = said.collect();
+
     SceneRun {
         scene: Texts {
             id: "break".to_owned(),
@@ -186,9 +191,11 @@ impl StageLane {
         };
         let support = (0..servers).map(voters).collect();
         let mut lane = StageLane { record, under_way: Vec::new(), support };
+
         for id in 0..servers {
             lane.show(walk, &initial, id, 0);
         }
+
         let ends = steps.len() as i64 * STEP + STEP;
         let mut before = initial;
         for (number, step) in steps.into_iter().enumerate() {
@@ -199,27 +206,34 @@ impl StageLane {
                     lane.step(walk, at, &before, action, &after);
                     before = after;
                 }
-                None => lane.note(at + PASSES, Tone::Quiet, "This does not happen here."),
+                None => lane.note(at + LATENCY, Tone::Quiet, "This does not happen here."),
             }
         }
+
         if let Some((scenario, explained)) = broken {
-            let at = ends - STEP + 2 * PASSES;
-            let (claim, sentence) = (scenario.claim.name(), scenario.claim.entry().sentence);
+            let at = ends - STEP + 2 * LATENCY;
+            let claim = scenario.claim.name();
+            let sentence = scenario.claim.entry().sentence;
             lane.record.claims.push(BrokenClaim { at, claim, sentence });
             lane.note(at, Tone::Bad, &format!("{}.", explained.title));
         }
+
         for (_, position) in &lane.under_way {
             let message = &mut lane.record.messages[*position];
-            (message.due, message.until) = (message.sent + 4 * ends, ends);
+            message.due = message.sent + 4 * ends;
+            message.until = ends;
         }
         lane.finish(ends)
     }
 
     fn step(&mut self, walk: &SliceWalk, at: i64, before: &State, action: Action, after: &State) {
-        let told = walk.tell(before, &action, after);
-        let actor = told.events.first().and_then(StepEvent::actor);
-        let (first, then) = (at + PASSES, at + 2 * PASSES);
-        for (position, event) in told.events.iter().enumerate() {
+        let story = walk.tell(before, &action, after);
+        let actor = story.events.first().and_then(StepEvent::actor);
+
+        // The acting server changes first. The others change when its messages reach them.
+        let first = at + LATENCY;
+        let then = at + 2 * LATENCY;
+        for (position, event) in story.events.iter().enumerate() {
             match event {
                 StepEvent::Arrives(envelope) => self.arrives(*envelope, first),
                 StepEvent::Passes(envelope) if position == 0 => {
@@ -227,7 +241,7 @@ impl StageLane {
                 }
                 StepEvent::Passes(envelope) => self.send(*envelope, first, then, false),
                 StepEvent::IsLost(envelope) => {
-                    self.send(*envelope, first, first + PASSES / 2, true)
+                    self.send(*envelope, first, first + LATENCY / 2, true)
                 }
                 StepEvent::Leaves(envelope) => {
                     self.under_way.push((*envelope, self.record.messages.len()));
@@ -236,16 +250,20 @@ impl StageLane {
                 StepEvent::At(..) | StepEvent::Everywhere(_) => {}
             }
         }
+
         let rules = &walk.model().silent.protocol.rules;
-        for election in Decisions::of(1, (before, after), &told.events, rules).elections {
+        for election in Decisions::of(1, before, after, &story.events, rules).elections {
             self.support[election.leader.0 as usize] = election.voters();
         }
+
         for id in 0..after.servers.len() {
             let own = actor == Some(NodeId(id as u64));
             self.show(walk, after, id, if own { first } else { then });
         }
+
         let (tone, text) = described(at / STEP + 1, before, action, after);
-        let (server, why) = (actor.map(|id| id.0), decided(&told, before, after));
+        let server = actor.map(|id| id.0);
+        let why = decided(&story, before, after);
         self.record.notes.push(Note { at: first, server, tone, text, why });
     }
 
@@ -255,7 +273,9 @@ impl StageLane {
 
     fn send(&mut self, envelope: Interned<Envelope>, sent: i64, due: i64, lost: bool) {
         let (kind, _) = message(&envelope);
-        let (from, to, text) = (envelope.from.0, envelope.to.0, sending(&envelope));
+        let from = envelope.from.0;
+        let to = envelope.to.0;
+        let text = sending(&envelope);
         self.record.messages.push(MessageRecord {
             from,
             to,
@@ -277,34 +297,37 @@ impl StageLane {
         };
         let exact = self.under_way.iter().position(|(other, _)| *other == envelope);
         let found = exact.or_else(|| self.under_way.iter().position(|(other, _)| alike(other)));
+
         match found {
             Some(found) => {
                 let message = &mut self.record.messages[self.under_way.remove(found).1];
-                (message.due, message.until) = (at, at);
+                message.due = at;
+                message.until = at;
             }
             // It arrives again, or it was under way from the beginning.
-            None => self.send(envelope, at - PASSES, at, false),
+            None => self.send(envelope, at - LATENCY, at, false),
         }
     }
 
     fn show(&mut self, walk: &SliceWalk, state: &State, id: usize, at: i64) {
         let node = &state.servers[id].node;
-        let support = match node.is_leader() {
+        let support = if node.is_leader() {
             // A server in a later term no longer follows this leader.
-            true => {
-                let term = |id: &NodeId| state.servers[id.0 as usize].node.current_term();
-                let follows = self.support[id].iter().filter(|id| term(id) <= node.current_term());
-                follows.map(|id| id.0).collect()
-            }
-            false => Vec::new(),
+            let term = |id: &NodeId| state.servers[id.0 as usize].node.current_term();
+            let follows = self.support[id].iter().filter(|id| term(id) <= node.current_term());
+            follows.map(|id| id.0).collect()
+        } else {
+            Vec::new()
         };
         let rules = &walk.model().silent.protocol.rules;
         let has = |id: NodeId| support.contains(&id.0);
         let decides = quorate_spec::Rules::is_quorum(rules, node.log().configuration(), &has);
+
         let lease = walk.leases(state).iter().any(|lease| lease.holder.0 as usize == id);
         let lease = lease.then_some(u64::from(u32::MAX));
         let plain = ServerView::of_node(node, node.log().configuration(), at);
         let view = ServerView { lease, support, decides, ..plain };
+
         let track = &mut self.record.tracks[id];
         if track.last().is_none_or(|last| !last.same(&view)) {
             track.push(view);
@@ -318,17 +341,21 @@ impl StageLane {
             let untils = track.iter().skip(1).map(|view| view.at).chain([ends]);
             let mut last: Option<&ServerView> = None;
             for (view, until) in track.iter().zip(untils) {
-                let (at, term) = (view.at, view.term);
+                let at = view.at;
+                let term = view.term;
                 let same = last.is_some_and(|last| (last.role, last.term) == (view.role, term));
                 let leads = view.role == "leader";
-                match self.record.leaders.last_mut().filter(|_| leads && same) {
-                    Some(reign) => reign.until = until,
-                    None if leads => {
-                        let reign = Reign { server, term, from: at, until, deposed_by: None };
-                        self.record.leaders.push(reign);
-                    }
-                    None => {}
+
+                if leads
+                    && same
+                    && let Some(reign) = self.record.leaders.last_mut()
+                {
+                    reign.until = until;
+                } else if leads {
+                    let reign = Reign { server, term, from: at, until, deposed_by: None };
+                    self.record.leaders.push(reign);
                 }
+
                 if view.role == "candidate" && !same {
                     self.record.elections.push(ServerEvent { at, server, term });
                 }
@@ -338,6 +365,7 @@ impl StageLane {
                 last = Some(view);
             }
         }
+
         self.record.leaders.sort_by_key(|reign| reign.from);
         self.record.elections.sort_by_key(|election| election.at);
         self.record.commits.sort_by_key(|commit| commit.at);
@@ -351,12 +379,14 @@ fn described(number: i64, before: &State, action: Action, after: &State) -> (Ton
     let changed = pairs().flat_map(|(was, is)| changes(&was.node, &is.node));
     // The picture shows the logs.
     let changed = changed.filter(|clause| !clause.contains("'s log is now"));
+
     let what = match action {
         Action::Exchange(from, to, ..) => format!("n{to} hears from n{from}"),
         _ => action.to_string(),
     };
     let clauses = std::iter::once(what).chain(changed.take(3));
     let text: Vec<String> = clauses.map(|clause| sentence(&clause)).collect();
+
     // The result refers to steps by their numbers.
     let text = format!("Step {}: {}", number, text.join(" "));
     let elected = pairs().any(|(was, is)| is.node.is_leader() && !was.node.is_leader());
@@ -365,7 +395,7 @@ fn described(number: i64, before: &State, action: Action, after: &State) -> (Ton
 
 /// The function of the specification that decided a step: the one that changed a server's role, or else
 /// the one that handled the first message or the action.
-fn decided(told: &StepStory, before: &State, after: &State) -> Option<SpecFunction> {
+fn decided(story: &StepStory, before: &State, after: &State) -> Option<SpecFunction> {
     let roles = [
         (RoleName::Leader, StateChange::Elected),
         (RoleName::Candidate, StateChange::Candidate),
@@ -377,11 +407,13 @@ fn decided(told: &StepStory, before: &State, after: &State) -> Option<SpecFuncti
     };
     let role = roles.into_iter().filter(|(role, _)| became(*role));
     let role = role.map(|(_, change)| SpecFunction::of_change(change));
-    let message = told.events.iter().find_map(StepEvent::arriving);
+
+    let message = story.events.iter().find_map(StepEvent::arriving);
     let message = message.map(|envelope| SpecFunction::of_message(envelope.message.body.kind()));
-    let mut places = role.chain(message).chain(told.sources.first().copied());
+
+    let mut places = role.chain(message).chain(story.sources.first().copied());
     // The model's own functions decide nothing in production.
-    places.find(|place| told.sources.contains(place) && place.file.starts_with("spec/"))
+    places.find(|place| story.sources.contains(place) && place.file.starts_with("spec/"))
 }
 
 fn sentence(clause: &str) -> String {

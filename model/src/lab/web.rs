@@ -61,6 +61,7 @@ fn answer(request: Request, remote: bool) {
     let url = request.url().to_owned();
     let (path, query) = url.split_once('?').unwrap_or((&url, ""));
     let path = path.trim_start_matches('/');
+
     let mut hosts = request.headers().iter().filter(|header| header.field.equiv("Host"));
     let (status, kind, body) = if !remote && !hosts.all(|it| is_local_host(it.value.as_str())) {
         (403, PLAIN, OTHER_HOST.to_owned())
@@ -71,6 +72,7 @@ fn answer(request: Request, remote: bool) {
     } else {
         content(path, query)
     };
+
     // The browser may have disconnected.
     let _ = respond(request, status, kind, &body);
 }
@@ -110,6 +112,7 @@ fn content(path: &str, query: &str) -> (u16, &'static str, String) {
     if let Some(slice) = path.strip_prefix("check/") {
         return json(check_again(slice));
     }
+
     let path = if path.is_empty() { "index.html" } else { path };
     let file = FILES.iter().find(|file| file.path == path).cloned();
     match file.or_else(|| counterexample(path)) {
