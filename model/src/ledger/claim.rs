@@ -31,6 +31,7 @@ pub fn rows(claim: Claim, Record { results, deep }: &Record) -> Vec<[String; 2]>
         ("holds in", named(&holds)),
         ("fails in", named(&fails)),
     ];
+
     if !fails.is_empty() {
         rows.push(("", "These slices leave out a protection on purpose.".to_owned()));
     }
@@ -40,8 +41,9 @@ pub fn rows(claim: Claim, Record { results, deep }: &Record) -> Vec<[String; 2]>
         rows.push(("not with", absent));
         rows.push(("reached", reached(&holds, results)));
     }
-    rows.push(("deep slices", larger(claim, deep)));
+    rows.push(("deep slices", deep_results(claim, deep)));
     rows.push(("mutants", mutants(claim)));
+
     let rows = rows.into_iter().filter(|(_, text)| !text.is_empty());
     rows.map(|(title, text)| [title.to_owned(), text]).collect()
 }
@@ -57,16 +59,19 @@ pub fn summary(claim: Claim, record: &Record) -> Vec<[String; 2]> {
         ("result", format!("It {}.", super::result(claim, &record.results))),
         ("proved", sentence(claim)),
     ];
+
     if !holds.is_empty() {
         let (most, absent) = widest(&holds);
         rows.push(("widest bounds", format!("{most}. Each occurs in some of the slices.")));
         rows.push(("not with", absent));
     }
+
     let caught = match mutants_of(claim).count() {
         ..=3 => mutants(claim),
         count => format!("The claim must catch {}.", counted(count, "mutant")),
     };
     rows.push(("mutants", caught));
+
     let rows = rows.into_iter().filter(|(_, text)| !text.is_empty());
     rows.map(|(title, text)| [title.to_owned(), text]).collect()
 }
@@ -77,6 +82,7 @@ pub fn commands(claim: Claim, record: &Record) -> Vec<String> {
     if claim == Claim::StableLeader {
         return vec!["check links".to_owned()];
     }
+
     let (holds, _) = slices_of(claim, &record.results);
     // A slice in which mutants break the claim can show a violation. Otherwise a small one will do.
     let found = |slice: &&Slice| mutants_of(claim).any(|it| it.slices().contains(&slice.name));
@@ -85,6 +91,7 @@ pub fn commands(claim: Claim, record: &Record) -> Vec<String> {
         let several = holds.iter().filter(|slice| slice.servers >= 3);
         names.extend(several.min_by_key(|slice| slice.pinned).map(|slice| slice.name));
     }
+
     let mutant = mutants_of(claim).next();
     let shown = mutant.map(|mutant| format!("explore --mutant {}", mutant.name()));
     [format!("check {}", names.join(" "))].into_iter().chain(shown).collect()
@@ -94,17 +101,15 @@ pub fn commands(claim: Claim, record: &Record) -> Vec<String> {
 fn at_stake(claim: Claim) -> String {
     let witnesses = joined(stakes::witnesses(claim).iter().map(|it| format!("{it:?}")), " or ");
     if witnesses.is_empty() {
-        return witnesses;
+        return String::new();
     }
-    let text = format!(
+
+    let mut text = format!(
         "A slice counts if a mutant breaks the claim there, or the witness {witnesses} occurs."
     );
-    let text = match claim {
-        Claim::QuorumIntersection => {
-            text + " Its old and new voters must also have majorities that share no server."
-        }
-        _ => text,
-    };
+    if claim == Claim::QuorumIntersection {
+        text += " Its old and new voters must also have majorities that share no server.";
+    }
     text + " Other slices do not count."
 }
 
@@ -124,10 +129,12 @@ pub(super) fn widest(slices: &[Slice]) -> (String, String) {
         NetworkModel::Pull { parked } => parked as u64,
         NetworkModel::Async => 0,
     };
+
     let mut bounds = vec![
         format!("{} servers", most(|slice| slice.servers as u64)),
         format!("{} terms", most(|slice| slice.max_term)),
     ];
+
     let counts: [(&str, &str, u64); 6] = [
         ("crash", "crashes", most(|slice| slice.crashes.into())),
         ("command", "commands", most(|slice| slice.commands.into())),
@@ -139,11 +146,13 @@ pub(super) fn widest(slices: &[Slice]) -> (String, String) {
     for (one, several, n) in counts.into_iter().filter(|(.., n)| *n > 0) {
         bounds.push(format!("{n} {}", if n > 1 { several } else { one }));
     }
+
     bounds.push(format!(
         "{} at a time (PULL-{})",
         counted(most(parked), "late message"),
         most(parked)
     ));
+
     let features: [(&str, Feature); 5] = [
         ("a node's settings", Slice::runs_a_node),
         ("any number of late messages (ASYNC)", |slice| slice.network == NetworkModel::Async),
@@ -153,6 +162,7 @@ pub(super) fn widest(slices: &[Slice]) -> (String, String) {
     ];
     let has = |feature: Feature| slices.iter().any(feature);
     bounds.extend(features.iter().filter(|(_, f)| has(*f)).map(|(name, _)| (*name).to_owned()));
+
     let absent = counts.iter().filter(|(.., n)| *n == 0).map(|(_, what, _)| *what);
     let absent = absent.chain(features.iter().filter(|(_, f)| !has(*f)).map(|(name, _)| *name));
     (bounds.join(", "), absent.collect::<Vec<_>>().join(", "))
@@ -166,10 +176,12 @@ fn reached(slices: &[Slice], results: &ResultFile) -> String {
         return "Not recorded yet: `quorate-model claims` runs all checks and records it."
             .to_owned();
     }
+
     let states: u64 = found.iter().map(|found| found.unique).sum();
     let saw = |name: &String| found.iter().any(|found| found.witnesses.contains(name));
     let all = Witness::ALL.map(|witness| format!("{witness:?}"));
     let (seen, missing): (Vec<String>, Vec<String>) = all.into_iter().partition(saw);
+
     let mut text = format!("{states} states, and the witnesses {}", seen.join(", "));
     if !missing.is_empty() {
         text = format!("{text}; not {}", missing.join(", "));
@@ -178,41 +190,49 @@ fn reached(slices: &[Slice], results: &ResultFile) -> String {
 }
 
 /// The results of the deep slices, and whether they apply to the current specification.
-fn larger(claim: Claim, deep: &ResultFile) -> String {
+fn deep_results(claim: Claim, deep: &ResultFile) -> String {
     let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for slice in slices::larger().iter().filter(|slice| slice.claims.contains(claim)) {
-        let group = match deep.of(slice.name) {
-            Some(found) if found.claims.iter().any(|name| name == claim.name()) => {
-                let fails = found.verdict == format!("VIOLATED {claim}");
-                if !fails && !stakes::is_at_stake(claim, slice, |it| found.reached(it)) {
-                    continue;
-                }
-                let verdict = if fails { "Fails on purpose" } else { "Holds" };
-                match (found.specification == SPECIFICATION, found.bounds == slice.bounds()) {
-                    (true, true) => format!("{verdict} in"),
-                    (false, true) => format!(
-                        "{verdict} before the specification last changed, and was not run since, in"
-                    ),
-                    (_, false) => format!("{verdict}, under other bounds than today's, in"),
-                }
-            }
-            Some(_) | None => "Not checked yet:".to_owned(),
-        };
-        groups.entry(group).or_default().push(slice.name);
+        if let Some(heading) = deep_heading(claim, slice, deep) {
+            groups.entry(heading).or_default().push(slice.name);
+        }
     }
+
     let groups = groups.iter().map(|(group, names)| format!("{group} {}.", names.join(", ")));
     joined(groups, "\n")
+}
+
+/// The words under which a deep slice is listed. `None` if the claim was not at stake in it.
+fn deep_heading(claim: Claim, slice: &Slice, deep: &ResultFile) -> Option<String> {
+    let found = deep.of(slice.name).filter(|it| it.claims.iter().any(|name| name == claim.name()));
+    let Some(found) = found else { return Some("Not checked yet:".to_owned()) };
+
+    let fails = found.verdict == format!("VIOLATED {claim}");
+    if !fails && !stakes::is_at_stake(claim, slice, |it| found.reached(it)) {
+        return None;
+    }
+
+    let verdict = if fails { "Fails on purpose" } else { "Holds" };
+    Some(if found.bounds != slice.bounds() {
+        format!("{verdict}, under other bounds than today's, in")
+    } else if found.specification != SPECIFICATION {
+        format!("{verdict} before the specification last changed, and was not run since, in")
+    } else {
+        format!("{verdict} in")
+    })
 }
 
 fn mutants(claim: Claim) -> String {
     let names: Vec<&str> = mutants_of(claim).map(|mutant| mutant.name()).collect();
     let none = "None is assigned to this claim.";
-    match names.is_empty() {
-        false => format!("The claim must catch {}.", names.join(", ")),
-        true if claim == Claim::StableLeader => {
-            "model/tests/links.rs breaks rules under cut links, and the claim fails.".to_owned()
-        }
-        true if Benign::CLAIMS.contains(claim) => none.to_owned(),
-        true => format!("{none} A constructed case in spec/tests/refuted shows that it can fail."),
+
+    if !names.is_empty() {
+        format!("The claim must catch {}.", names.join(", "))
+    } else if claim == Claim::StableLeader {
+        "model/tests/links.rs breaks rules under cut links, and the claim fails.".to_owned()
+    } else if Benign::CLAIMS.contains(claim) {
+        none.to_owned()
+    } else {
+        format!("{none} A constructed case in spec/tests/refuted shows that it can fail.")
     }
 }

@@ -29,7 +29,7 @@ impl Matrix {
     #[must_use]
     pub fn gaps(&self) -> Vec<String> {
         let is_gap = |it: &&Combination| {
-            it.slices.is_empty() || it.is_for_first_check() && self.in_first(it).is_empty()
+            it.slices.is_empty() || (it.is_for_first_check() && self.in_first(it).is_empty())
         };
         self.combinations.iter().filter(is_gap).map(Combination::name).collect()
     }
@@ -38,23 +38,25 @@ impl Matrix {
     #[must_use]
     pub fn table(&self) -> (Vec<String>, Vec<Vec<String>>) {
         let columns = &Feature::ALL[..Feature::ALL.len() - 1];
-        let cell = |pair: [Feature; 2]| {
-            let Some(it) = self.combinations.iter().find(|it| it.features == pair) else {
-                return String::new();
-            };
-            match (self.in_first(it).len(), it.slices.len()) {
-                (_, 0) => "GAP".to_owned(),
-                (0, all) => format!("({all})"),
-                (first, _) => first.to_string(),
-            }
-        };
         let row = |(number, feature): (usize, Feature)| {
-            let cells = columns.iter().map(|column| cell([*column, feature]));
+            let cells = columns.iter().map(|column| self.cell([*column, feature]));
             [format!("{number} {}", feature.name())].into_iter().chain(cells).collect()
         };
+
         let numbers = (1..=columns.len()).map(|number| number.to_string());
         let header = ["feature".to_owned()].into_iter().chain(numbers).collect();
         (header, (1..).zip(Feature::ALL).map(row).collect())
+    }
+
+    fn cell(&self, pair: [Feature; 2]) -> String {
+        let Some(combination) = self.combinations.iter().find(|it| it.features == pair) else {
+            return String::new();
+        };
+        match (self.in_first(combination).len(), combination.slices.len()) {
+            (_, 0) => "GAP".to_owned(),
+            (0, all) => format!("({all})"),
+            (first, _) => first.to_string(),
+        }
     }
 
     /// The combinations of three features.
@@ -80,7 +82,8 @@ impl Matrix {
         let (header, rows) = self.table();
         let line = |cells: &Vec<String>| format!("| {} |\n", cells.join(" | "));
         let rule = format!("|---|{}\n", "--:|".repeat(header.len() - 1));
-        let (header, rows) = (line(&header), rows.iter().map(line).collect::<String>());
+        let header = line(&header);
+        let rows = rows.iter().map(line).collect::<String>();
         let triples: Vec<String> = self.triples().map(Combination::name).collect();
         format!(
             "\n## Features that are checked together\n\n{LEGEND} `coverage window snapshots` prints such a run.\n\n\

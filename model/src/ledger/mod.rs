@@ -74,11 +74,13 @@ fn claim_rows(topic: Topic, results: &ResultFile) -> String {
         };
         let mutants = mutants_of(entry.claim).count();
         let result = result(entry.claim, results);
+
         let code = entry.constrains.iter().map(|path| {
             let module = path.rsplit('/').next().unwrap_or(path);
             format!("[{module}](spec/src/{path}.rs)")
         });
         let code = code.collect::<Vec<_>>().join(", ");
+
         // Writing into a String cannot fail.
         let _ = writeln!(text, "| [{name}]({file}) | {sentence} | {result} | {mutants} | {code} |");
     }
@@ -102,12 +104,14 @@ fn deep_slices(record: &ResultFile) -> String {
     let deep = slices::larger();
     let found = deep.iter().filter_map(|slice| Some((slice, record.of(slice.name)?)));
     let (fresh, old): (Vec<_>, Vec<_>) = found.partition(|(slice, found)| found.is_of(slice));
+
     let dates: BTreeSet<&str> = old.iter().map(|(_, found)| &*found.date).collect();
     let dates = dates.into_iter().collect::<Vec<_>>().join(", ");
     let older = match old.len() {
         0 => String::new(),
         number => format!("\n**{number} results are of an older specification**, from {dates}."),
     };
+
     let all = deep.len();
     let checked = match fresh.len() {
         number if number == all => format!("All {all}"),
@@ -122,10 +126,11 @@ fn deep_slices(record: &ResultFile) -> String {
 /// The expected result of all default checks of a claim, in a few words.
 pub(crate) fn result(claim: Claim, results: &ResultFile) -> String {
     if claim == Claim::StableLeader {
-        let all = COMBINATIONS.len() - 1;
-        let stable = PATTERNS.iter().filter(|pattern| pattern.declared[all].stable).count();
+        let all_protections = COMBINATIONS.len() - 1;
+        let stable = PATTERNS.iter().filter(|it| it.declared[all_protections].stable).count();
         return format!("holds under {stable} patterns of cut links");
     }
+
     let (holds, fails) = slices_of(claim, results);
     let holds = format!("holds in {}", counted(holds.len(), "slice"));
     if fails.is_empty() { holds } else { format!("{holds}, fails in {} on purpose", fails.len()) }
@@ -154,5 +159,5 @@ pub fn first_difference(was: &str, is: &str) -> Option<(usize, String, String)> 
     let same = was.lines().zip(is.lines()).take_while(|(old, new)| old == new).count();
     let [old, new] = [was, is].map(|text| text.lines().nth(same));
     let shown = |line: Option<&str>| line.unwrap_or("(end of file)").to_owned();
-    (old != new).then(|| (same + 1, shown(old), shown(new)))
+    if old == new { None } else { Some((same + 1, shown(old), shown(new))) }
 }

@@ -6,7 +6,8 @@ use quorate_spec::property::Claim;
 
 /// The part of `CLAIMS.md`. `docs/audit/one-server.md` has the details.
 pub(super) fn section() -> String {
-    let (checks, claims) = (one_server::first().len(), CLAIMS.iter().count());
+    let checks = one_server::first().len();
+    let claims = CLAIMS.iter().count();
     format!(
         "
 ### One server against every kind of input

@@ -103,11 +103,13 @@ The table has the proved claims. All other claims are only checked within bounds
 |---|---|---|---|
 ",
     );
+
     for group in PROVED.chunk_by(|a, b| a.neither == b.neither) {
         let claims: Vec<_> = group.iter().map(|it| it.claim.name()).collect();
         let mut theorems: Vec<_> = group.iter().map(|it| it.theorem).collect();
         theorems.dedup();
-        let (claims, theorems) = (claims.join(", "), theorems.join(", "));
+        let claims = claims.join(", ");
+        let theorems = theorems.join(", ");
         let Proved { tools, neither, .. } = group[0];
         // Writing into a String cannot fail.
         let _ = writeln!(text, "| {claims} | {theorems} | {tools} | {neither} |");

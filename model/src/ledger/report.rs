@@ -63,6 +63,7 @@ impl From<&CheckOutcome> for ClusterRow {
             .iter()
             .map(|it| json!({ "flag": it.flag, "factor": it.factor, "steps": it.steps }));
         let (runs, seed) = outcome.runs().unzip();
+
         ClusterRow {
             arguments: slice.name,
             bounds: slice.bounds(),
@@ -168,6 +169,7 @@ impl From<&SliceResult> for SliceRow {
                 shortest: violation.map(|violation| violation.shortest),
             }
         };
+
         SliceRow {
             name: checked.slice.name,
             verdict: checked.verdict().to_string(),
@@ -194,7 +196,8 @@ impl From<&SliceResult> for SliceRow {
 
 impl From<&PatternResult> for LinkRow {
     fn from(cell: &PatternResult) -> Self {
-        let (shown, lasso) = (cell.shown(), cell.lasso.as_ref());
+        let shown = cell.shown();
+        let lasso = cell.lasso.as_ref();
         LinkRow {
             pattern: cell.pattern.name,
             about: cell.pattern.about,

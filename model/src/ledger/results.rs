@@ -39,7 +39,8 @@ impl Record {
     #[must_use]
     pub fn built_in() -> Record {
         let read = |text| serde_json::from_str(text).expect("this program writes the files");
-        let (results, deep) = (include_str!("../../results.json"), include_str!("../../deep.json"));
+        let results = include_str!("../../results.json");
+        let deep = include_str!("../../deep.json");
         Record { results: read(results), deep: read(deep) }
     }
 }
@@ -128,13 +129,14 @@ impl RecordedResult {
     /// Whether another run of the same code found the same. Times and dates may differ.
     #[must_use]
     pub fn agrees_with(&self, other: &RecordedResult) -> bool {
-        let facts = |it: &RecordedResult| {
-            let RecordedResult { slice, bounds, verdict, claims, witnesses, unique, .. } =
-                it.clone();
-            (slice, bounds, verdict, claims, witnesses, unique)
-        };
-        facts(self) == facts(other)
-            && (&self.specification, &self.model) == (&other.specification, &other.model)
+        self.slice == other.slice
+            && self.bounds == other.bounds
+            && self.verdict == other.verdict
+            && self.claims == other.claims
+            && self.witnesses == other.witnesses
+            && self.unique == other.unique
+            && self.specification == other.specification
+            && self.model == other.model
     }
 }
 
@@ -195,6 +197,7 @@ impl ResultFile {
     pub fn take(&mut self, found: RecordedResult) {
         self.results.retain(|other| other.slice != found.slice);
         self.results.push(found);
+
         let recorded = [slices::regular(), slices::larger()].concat();
         let names: Vec<&str> = recorded.iter().map(|slice| slice.name).collect();
         let place = |found: &RecordedResult| names.iter().position(|name| *name == found.slice);

@@ -36,7 +36,10 @@ pub const UNREFINED: &[(&[Mutation], &str)] = &[
 #[must_use]
 pub fn breaks_refines(mutation: Mutation) -> Option<bool> {
     let claim = mutation.killer();
-    let listed = UNREFINED.iter().any(|(mutants, _)| mutants.contains(&mutation));
-    let safety = !Benign::CLAIMS.contains(claim) && claim != Claim::NonDisruption;
-    safety.then_some(!listed)
+    if Benign::CLAIMS.contains(claim) || claim == Claim::NonDisruption {
+        return None;
+    }
+
+    let is_listed = UNREFINED.iter().any(|(mutants, _)| mutants.contains(&mutation));
+    Some(!is_listed)
 }
