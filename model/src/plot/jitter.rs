@@ -8,8 +8,8 @@ use quorate_lab::math::estimate::Estimate;
 use quorate_lab::math::jitter::{JitterRow, RULE, Setting, WINDOWS};
 
 use super::style::{
-    Area, Axis, COLOURS, Chart, FAINT, LogAxis, axes, dashes, letters, line, point, rule, sheet,
-    word,
+    Area, Axis, COLOURS, Chart, FAINT, HEADER, LogAxis, axes, dashes, font, label, line, point,
+    rule, sheet,
 };
 use super::{ELECTIONS, PlotError};
 
@@ -30,11 +30,12 @@ pub(super) fn measure(seed: u64) -> Vec<JitterRow> {
 
 /// The windows at which the formulas' curves are calculated.
 fn windows() -> impl Iterator<Item = f64> {
-    let (from, to) = (WINDOWS[0].ln(), WINDOWS[WINDOWS.len() - 1].ln());
+    let from = WINDOWS[0].ln();
+    let to = WINDOWS[WINDOWS.len() - 1].ln();
     (0..=32).map(move |i| (from + (to - from) * f64::from(i) / 32.0).exp())
 }
 
-fn across(name: &str) -> Axis<'_> {
+fn window_axis(name: &str) -> Axis<'_> {
     Axis { name, range: SPAN, marks: &MARKS, mark: &|window| format!("{window}") }
 }
 
@@ -44,8 +45,9 @@ pub(super) fn draw_splits(rows: &[JitterRow]) -> Result<String, PlotError> {
         "lines: formula; points: {ELECTIONS} simulated elections each, with 95 % \
                  intervals; the same with and without pre-vote"
     );
+
     sheet((1_000, 540), title, &subtitle, |area| {
-        let (_, below) = area.split_vertically(66);
+        let (_, below) = area.split_vertically(HEADER);
         let percent = |share: &f64| format!("{} %", (share * 1_000.0).round() / 10.0);
         let y = Axis {
             name: "probability of a split vote",
@@ -53,10 +55,11 @@ pub(super) fn draw_splits(rows: &[JitterRow]) -> Result<String, PlotError> {
             marks: &[0.001, 0.01, 0.1, 1.0],
             mark: &percent,
         };
-        let x = across("window of election timeouts, in round trips (RTT)");
+        let x = window_axis("window of election timeouts, in round trips (RTT)");
         let log = SPAN.log_scale().with_key_points(MARKS.to_vec());
         let mut chart = axes(&below, &x, log, &y)?;
         rule(&mut chart, RULE, &y.range, 0.7)?;
+
         for ((servers, colour), at) in SIZES.into_iter().zip(COLOURS).zip(NAMED_AT) {
             let of = |window| Setting { servers, pre_vote: true, window };
             let curve = windows().map(|window| (window, of(window).split_vote()));
@@ -64,12 +67,12 @@ pub(super) fn draw_splits(rows: &[JitterRow]) -> Result<String, PlotError> {
             line(&mut chart, seen, colour.stroke_width(2))?;
             let measured = rows.iter().filter(|row| row.setting == of(row.setting.window));
             for row in measured {
-                let seen = (colour, true, y.range.start);
-                point(&mut chart, row.setting.window, row.split, seen)?;
+                point(&mut chart, row.setting.window, row.split, colour, true, y.range.start)?;
             }
-            let (name, beside) =
-                (format!("{servers} servers"), (at * 1.04, of(at).split_vote() * 1.18));
-            word(&mut chart, &name, beside, letters(16, colour, HPos::Left))?;
+
+            let name = format!("{servers} servers");
+            let beside = (at * 1.04, of(at).split_vote() * 1.18);
+            label(&mut chart, &name, beside, font(16, colour, HPos::Left))?;
         }
         Ok(())
     })
@@ -81,8 +84,9 @@ pub(super) fn draw_times(rows: &[JitterRow]) -> Result<String, PlotError> {
         "points: {ELECTIONS} simulated elections each, with 95 % intervals; filled: with \
                  pre-vote, hollow: without; election timeout 10 RTT"
     );
+
     sheet((1_000, 540), title, &subtitle, |area| {
-        let (_, below) = area.split_vertically(66);
+        let (_, below) = area.split_vertically(HEADER);
         let (left, right) = below.split_horizontally(500);
         let mean = |row: &JitterRow| row.mean;
         time_panel(&left, rows, "mean time to a new leader, in RTT", true, mean)?;
@@ -103,10 +107,11 @@ fn time_panel(
         marks: &[10.0, 20.0, 50.0, 100.0, 200.0],
         mark: &|time| format!("{time}"),
     };
-    let x = across("window of election timeouts, in RTT");
+    let x = window_axis("window of election timeouts, in RTT");
     let log = SPAN.log_scale().with_key_points(MARKS.to_vec());
     let mut chart = axes(area, &x, log, &y)?;
     rule(&mut chart, RULE, &y.range, 210.0)?;
+
     for (i, (servers, colour)) in SIZES.into_iter().zip(COLOURS).enumerate() {
         let of = |pre_vote, window| Setting { servers, pre_vote, window };
         if by_formula {
@@ -119,19 +124,22 @@ fn time_panel(
             let measured = chosen.map(|row| (row.setting.window, value(row).value));
             line(&mut chart, measured, colour.stroke_width(1))?;
         }
-        points(&mut chart, rows, (servers, colour), y.range.start, value)?;
+        points(&mut chart, rows, servers, colour, y.range.start, value)?;
+
         let key = (23.0, 210.0 / 1.17_f64.powi(i as i32));
-        word(&mut chart, &format!("{servers} servers"), key, letters(16, colour, HPos::Left))?;
+        label(&mut chart, &format!("{servers} servers"), key, font(16, colour, HPos::Left))?;
     }
+
     let text = if by_formula { "curves: approximate formula" } else { "lines only guide the eye" };
-    word(&mut chart, text, (62.0, 9.8), letters(13, FAINT, HPos::Right))
+    label(&mut chart, text, (62.0, 9.8), font(13, FAINT, HPos::Right))
 }
 
 /// Draws the measurements of clusters of one size.
 fn points(
     chart: &mut Chart<'_, '_, LogAxis>,
     rows: &[JitterRow],
-    (servers, colour): (u64, RGBColor),
+    servers: u64,
+    colour: RGBColor,
     bottom: f64,
     value: fn(&JitterRow) -> Estimate,
 ) -> Result<(), PlotError> {
@@ -139,7 +147,7 @@ fn points(
         let Setting { pre_vote, window, .. } = row.setting;
         // Side by side, so that neither point hides the other.
         let x = if pre_vote { window / 1.015 } else { window * 1.015 };
-        point(chart, x, value(row), (colour, pre_vote, bottom))?;
+        point(chart, x, value(row), colour, pre_vote, bottom)?;
     }
     Ok(())
 }

@@ -4,7 +4,9 @@ use plotters::prelude::*;
 use plotters::style::text_anchor::HPos;
 use quorate_lab::math::latency::{Fleet, LatencyRow};
 
-use super::style::{Axis, COLOURS, FAINT, RED, axes, dashes, letters, line, point, sheet, word};
+use super::style::{
+    Axis, COLOURS, FAINT, HEADER, RED, axes, dashes, font, label, line, point, sheet,
+};
 use super::{COMMITS, PlotError};
 
 const SERVERS: u64 = 5;
@@ -29,8 +31,9 @@ pub(super) fn draw(rows: &[LatencyRow]) -> Result<String, PlotError> {
         "bars: formula; points: {COMMITS} simulated commits each, with 95 % intervals; \
                  RTT 10 ms, disk 1 ms, slow servers ten times that"
     );
+
     sheet((1_000, 520), title, &subtitle, |area| {
-        let (_, below) = area.split_vertically(66);
+        let (_, below) = area.split_vertically(HEADER);
         let slow: Vec<f64> = rows.iter().map(|row| row.fleet.slow as f64).collect();
         let x = Axis {
             name: "slow followers, of four",
@@ -45,11 +48,14 @@ pub(super) fn draw(rows: &[LatencyRow]) -> Result<String, PlotError> {
             mark: &|time| format!("{time}"),
         };
         let mut chart = axes(&below, &x, x.range.clone(), &y)?;
+
         let majority = [(2.5, y.range.start), (2.5, y.range.end)];
         dashes(&mut chart, &majority, RED.stroke_width(2))?;
-        let (left, right) = ("a quorum is fast", "every quorum waits for a slow one");
-        word(&mut chart, left, (2.46, 210.0), letters(15, FAINT, HPos::Right))?;
-        word(&mut chart, right, (2.54, 210.0), letters(15, RED, HPos::Left))?;
+        let left = "a quorum is fast";
+        let right = "every quorum waits for a slow one";
+        label(&mut chart, left, (2.46, 210.0), font(15, FAINT, HPos::Right))?;
+        label(&mut chart, right, (2.54, 210.0), font(15, RED, HPos::Left))?;
+
         let [blue, orange, _] = COLOURS;
         let ms = |ticks: f64| ticks / MILLISECOND;
         for (row, slow) in rows.iter().zip(&slow) {
@@ -61,14 +67,15 @@ pub(super) fn draw(rows: &[LatencyRow]) -> Result<String, PlotError> {
                 let bar = [slow - 0.22, slow + 0.22].map(|x| (x, ms(formula)));
                 line(&mut chart, bar.into_iter(), colour.stroke_width(3))?;
                 let measured = measured.times(1.0 / MILLISECOND);
-                point(&mut chart, *slow, measured, (colour, true, y.range.start))?;
-                let (text, at) = (format!("{:.1}", ms(formula)), (*slow, ms(formula) * beside));
-                word(&mut chart, &text, at, letters(14, colour, HPos::Center))?;
+                point(&mut chart, *slow, measured, colour, true, y.range.start)?;
+                let text = format!("{:.1}", ms(formula));
+                let at = (*slow, ms(formula) * beside);
+                label(&mut chart, &text, at, font(14, colour, HPos::Center))?;
             }
         }
-        let end = |row: &LatencyRow| (ms(row.p50_by_formula), ms(row.p99_by_formula));
-        let Some((low, high)) = rows.last().map(end) else { return Ok(()) };
-        word(&mut chart, "p50", (4.25, low), letters(16, blue, HPos::Left))?;
-        word(&mut chart, "p99", (4.25, high), letters(16, orange, HPos::Left))
+
+        let Some(last) = rows.last() else { return Ok(()) };
+        label(&mut chart, "p50", (4.25, ms(last.p50_by_formula)), font(16, blue, HPos::Left))?;
+        label(&mut chart, "p99", (4.25, ms(last.p99_by_formula)), font(16, orange, HPos::Left))
     })
 }

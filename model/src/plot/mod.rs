@@ -34,11 +34,11 @@ pub const COMMITS: usize = 4_000;
 pub fn figures(seed: u64) -> Result<Vec<Figure>, PlotError> {
     let elections = jitter::measure(seed);
     let commits = latency::measure(seed);
-    let figure = |file, svg: Result<String, PlotError>| svg.map(|svg| Figure { file, svg });
+
     Ok(vec![
-        figure("quorum.svg", quorum::draw())?,
-        figure("split-votes.svg", jitter::draw_splits(&elections))?,
-        figure("time-to-leader.svg", jitter::draw_times(&elections))?,
-        figure("commit-latency.svg", latency::draw(&commits))?,
+        Figure { file: "quorum.svg", svg: quorum::draw()? },
+        Figure { file: "split-votes.svg", svg: jitter::draw_splits(&elections)? },
+        Figure { file: "time-to-leader.svg", svg: jitter::draw_times(&elections)? },
+        Figure { file: "commit-latency.svg", svg: latency::draw(&commits)? },
     ])
 }

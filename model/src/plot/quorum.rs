@@ -6,7 +6,7 @@ use plotters::style::text_anchor::HPos;
 use quorate_lab::math::quorum::{Side, Splits, splits};
 
 use super::PlotError;
-use super::style::{Area, COLOURS, FAINT, INK, RED, letters, sheet};
+use super::style::{Area, COLOURS, FAINT, INK, RED, font, sheet};
 
 const SERVERS: u64 = 6;
 const QUORUM: u64 = 3;
@@ -24,6 +24,7 @@ pub(super) fn draw() -> Result<String, PlotError> {
     );
     let subtitle = "each ring is a split, each dot a server, each colour a side of the network; with a \
              quorum of four, no split is dangerous";
+
     sheet(SIZE, &title, subtitle, |area| {
         let bad = Splits::ways(SERVERS, QUORUM);
         for size in 1..SERVERS {
@@ -31,23 +32,27 @@ pub(super) fn draw() -> Result<String, PlotError> {
             let row: Vec<(Side, Side)> = splits(SERVERS).filter(of_size).collect();
             let y = TOP + ROW * (size as i32 - 1);
             let left = SIZE.0 as i32 / 2 - CELL * row.len() as i32 / 2;
+
             let dangerous = row.iter().any(|split| bad.contains(split));
             if dangerous {
                 let corners = [(left - 6, y - 26), (left + CELL * row.len() as i32 + 6, y + 26)];
                 area.draw(&Rectangle::new(corners, RGBColor(250, 226, 222).filled()))?;
                 area.draw(&Rectangle::new(corners, RED.stroke_width(2)))?;
             }
+
             for (i, (side, _)) in row.iter().enumerate() {
                 ring(area, (left + CELL * i as i32 + CELL / 2, y), *side)?;
             }
+
             let colour = if dangerous { RED } else { INK };
             let sizes = format!("{size} | {}", SERVERS - size);
-            area.draw(&Text::new(sizes, (24, y), letters(16, colour, HPos::Left)))?;
+            area.draw(&Text::new(sizes, (24, y), font(16, colour, HPos::Left)))?;
             let ways = format!("{} ways", row.len());
-            area.draw(&Text::new(ways, (976, y), letters(16, colour, HPos::Right)))?;
+            area.draw(&Text::new(ways, (976, y), font(16, colour, HPos::Right)))?;
         }
+
         let note = "each server is on either side with equal probability; both sides have at least one server";
-        area.draw(&Text::new(note, (24, SIZE.1 as i32 - 22), letters(14, FAINT, HPos::Left)))
+        area.draw(&Text::new(note, (24, SIZE.1 as i32 - 22), font(14, FAINT, HPos::Left)))
     })
 }
 

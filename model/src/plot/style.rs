@@ -22,6 +22,9 @@ pub(super) const COLOURS: [RGBColor; 3] =
 
 const FAMILY: &str = "sans-serif";
 
+/// The height of a sheet's title and subtitle, in pixels.
+pub(super) const HEADER: i32 = 66;
+
 /// A logarithmic axis with chosen marks.
 pub(super) type LogAxis = WithKeyPoints<LogCoord<f64>>;
 
@@ -49,7 +52,7 @@ pub(super) fn sheet(
 }
 
 /// Text of this size, placed at this side of its point and vertically centred.
-pub(super) fn letters(size: u32, colour: RGBColor, side: HPos) -> TextStyle<'static> {
+pub(super) fn font(size: u32, colour: RGBColor, side: HPos) -> TextStyle<'static> {
     (FAMILY, size).into_font().color(&colour).pos(Pos::new(side, VPos::Center))
 }
 
@@ -79,6 +82,7 @@ where
         .x_label_area_size(52)
         .y_label_area_size(66)
         .build_cartesian_2d(range, upright)?;
+
     chart
         .configure_mesh()
         .light_line_style(TRANSPARENT)
@@ -119,7 +123,9 @@ pub(super) fn point<X: Ranged<ValueType = f64>>(
     chart: &mut Chart<'_, '_, X>,
     x: f64,
     y: Estimate,
-    (colour, filled, bottom): (RGBColor, bool, f64),
+    colour: RGBColor,
+    filled: bool,
+    bottom: f64,
 ) -> Result<(), PlotError> {
     if y.value >= bottom {
         let ends = vec![(x, y.low.max(bottom)), (x, y.high)];
@@ -132,7 +138,7 @@ pub(super) fn point<X: Ranged<ValueType = f64>>(
 }
 
 /// Text beside a point of the chart.
-pub(super) fn word<X: Ranged<ValueType = f64>>(
+pub(super) fn label<X: Ranged<ValueType = f64>>(
     chart: &mut Chart<'_, '_, X>,
     text: &str,
     at: (f64, f64),
@@ -146,8 +152,8 @@ pub(super) fn rule(
     chart: &mut Chart<'_, '_, LogAxis>,
     at: f64,
     range: &Range<f64>,
-    name: f64,
+    label_y: f64,
 ) -> Result<(), PlotError> {
     dashes(chart, &[(at, range.start), (at, range.end)], RED.stroke_width(2))?;
-    word(chart, "10 × RTT", (at * 1.04, name), letters(15, RED, HPos::Left))
+    label(chart, "10 × RTT", (at * 1.04, label_y), font(15, RED, HPos::Left))
 }
