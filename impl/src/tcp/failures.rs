@@ -79,7 +79,9 @@ impl Failures {
         drop(streaks);
 
         let cure = match trouble.kind {
-            TroubleKind::Stalls => ". Meanwhile, transfer the leadership if one of the two leads",
+            TroubleKind::Stalls => {
+                ". A leadership transfer helps only if the cause is at the leader, or on this path alone"
+            }
             _ => "",
         };
         warn!(node = %self.me, purpose = ?channel.purpose, failures, "{trouble}{cure}");

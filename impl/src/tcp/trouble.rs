@@ -58,7 +58,11 @@ impl LinkTrouble {
         match (self.kind, &self.fault) {
             (_, None | Some(Fault::Unreadable(_))) => write!(f, "Look at the log of node {sender}"),
             (TroubleKind::Stalls, _) | (TroubleKind::SnapshotFails, Some(Fault::Silent)) => {
-                write!(f, "The path probably drops large packets: check its MTU")
+                write!(
+                    f,
+                    "Either a node keeps pausing, or the path drops large packets: check the load \
+                     of both machines, and the MTU"
+                )
             }
             (TroubleKind::NoConnection, Some(fault)) if !fault.needs_attention() => {
                 write!(f, "Check the address, and the firewall and the MTU of the path")

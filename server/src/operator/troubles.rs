@@ -92,7 +92,10 @@ fn next_command(trouble: &TroubleReport, leader: Option<u64>) -> String {
         }
         // A command at another node would have to pass the broken link.
         (TroubleName::Stalls | TroubleName::Breaks, Some(leader)) => {
-            format!("Meanwhile, let another node lead: run `quorate transfer` at node {leader}")
+            format!(
+                "Another leader helps only if the cause is at node {leader}, or on this path alone. \
+                 In that case, run `quorate transfer` at node {leader}"
+            )
         }
         _ => "Meanwhile, run `quorate may-stop` before you stop a node".to_owned(),
     }
@@ -153,7 +156,10 @@ mod tests {
         let mut follower = healthy().remove(1);
         follower.leader = Some(1);
         report(&mut follower, (2, 1, TroubleName::Stalls));
-        assert!(shown(&[follower])[0].ends_with("run `quorate transfer` at node 1"));
+
+        let line = shown(&[follower]).remove(0);
+        assert!(line.contains("only if the cause is at node 1"), "{line}");
+        assert!(line.ends_with("run `quorate transfer` at node 1"), "{line}");
     }
 
     #[test]

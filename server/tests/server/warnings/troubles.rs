@@ -121,7 +121,7 @@ fn a_path_from_the_leader_that_drops_large_packets_is_named() {
     links.drop_large_packets(1, 3);
     let _writers = Writers::at(&cluster, &[1]);
     let line = status_line(&cluster, 2, "the link from node 1 to node 3 has kept stalling");
-    assert!(line.contains("MTU"), "{line}");
+    assert!(line.contains("MTU") && line.contains("pausing"), "{line}");
 }
 
 #[test]
