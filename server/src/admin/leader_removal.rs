@@ -57,7 +57,8 @@ fn is_only_link(
 ) -> bool {
     let is_majority = |count: usize| count > voters.len() / 2;
 
-    // Otherwise the library decides. It may keep the leader, if the operator gives up a replacement.
+    // If the leader reaches no majority, the library refuses the change itself. But if the change cancels the
+    // leader's own replacement, the library keeps the leader as a voter, and a refusal here would prevent that.
     let reached = voters.iter().filter(|id| !leader.unreachable.contains_key(id));
     if !is_majority(reached.count()) {
         return false;
