@@ -2,6 +2,7 @@
 //! `serve/seekers.rs` needs.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use quorate::tcp::{Incarnation, LinkState};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::nodes::AdminRequest;
+use super::nodes::{AdminRequest, MOST_SEEKERS};
 use super::report::NodeReport;
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::seekers::{AskedAt, SHARING};
@@ -121,41 +122,83 @@ impl Admin {
 
     /// Returns the id if the member has to be told again.
     async fn tell_seekers(self: Arc<Admin>, id: NodeId) -> Option<NodeId> {
-        let tell = async {
-            for request in self.forms_of_seekers(id) {
-                match self.ask_other::<()>(id, &request).await {
-                    // The member cannot read this form.
-                    Err(Refused(StatusCode::CONFLICT, _)) => {}
-                    answer => return answer,
-                }
+        // Every release adds a part to the list that it has.
+        for part in self.proposals.discovery.seekers.newest().chunks(MOST_SEEKERS) {
+            let told = timeout(PATIENCE, self.tell_part(id, part)).await;
+            if !matches!(told, Ok(Ok(()))) {
+                return Some(id);
             }
-            Ok(())
-        };
-
-        match timeout(PATIENCE, tell).await {
-            Ok(Ok(())) => None,
-            _ => Some(id),
         }
+        None
     }
 
-    /// The list of Sentinel clients for this release, for release 6, and for a leader of release 5.
-    fn forms_of_seekers(&self, id: NodeId) -> Vec<AdminRequest> {
-        let seekers = Vec::from(self.proposals.discovery.seekers.addresses().clone());
+    /// Tries the form of this release, then that of release 6, and then that for a leader of release 5.
+    async fn tell_part(&self, id: NodeId, seekers: &[(IpAddr, AskedAt)]) -> Result<(), Refused> {
         let without_readers = seekers.iter().map(|&(it, at)| (it, at.min(AskedAt::SentinelPort)));
-
         let mut forms = vec![
-            AdminRequest::SeekersByPort(seekers.clone()),
+            AdminRequest::SeekersByPort(seekers.to_vec()),
             AdminRequest::SeekersByPort(without_readers.collect()),
         ];
         if self.node.view().leader == Some(id) {
             forms.push(AdminRequest::Seekers(seekers.iter().map(|(it, _)| *it).collect()));
         }
-        forms
+
+        for request in forms {
+            match self.ask_other(id, &request).await {
+                // The member cannot read this form.
+                Err(Refused(StatusCode::CONFLICT, _)) => {}
+                answer => return answer,
+            }
+        }
+        Ok(())
     }
 
     async fn ask_address(self: Arc<Admin>, id: NodeId) -> (NodeId, Option<String>) {
         let report =
             timeout(PATIENCE, self.ask_other::<NodeReport>(id, &AdminRequest::Report)).await;
         (id, report.ok().and_then(Result::ok).map(|report| report.clients))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::serve::seekers::Seekers;
+
+    const READER: AskedAt = AskedAt::SentinelPortForReplicas;
+
+    /// No address has a longer text.
+    fn machine(number: u16) -> IpAddr {
+        IpAddr::from([0xf000 | number; 8])
+    }
+
+    fn full_list() -> Seekers {
+        let seekers = Seekers::default();
+        seekers.addresses().extend((0..4_096).map(|number| (machine(number), READER)));
+        seekers
+    }
+
+    #[test]
+    fn each_part_of_a_full_list_fits_into_a_request() -> serde_json::Result<()> {
+        let newest = full_list().newest();
+        assert_eq!(newest.last(), Some(&(machine(4_095), READER)));
+
+        for part in newest.chunks(MOST_SEEKERS) {
+            let request = serde_json::to_vec(&AdminRequest::SeekersByPort(part.to_vec()))?;
+            assert!(request.len() <= 64 << 10, "{} bytes", request.len());
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_full_list_does_not_evict_the_newest_address_of_its_receiver() {
+        let receiver = full_list();
+        let own = IpAddr::from([127, 0, 0, 2]);
+        receiver.add(own, READER);
+
+        for (address, at) in full_list().newest() {
+            receiver.add(address, at);
+        }
+        assert!(receiver.addresses().contains(&(own, READER)));
     }
 }

@@ -40,6 +40,9 @@ pub(super) enum AdminRequest {
 /// What the other node answers, as JSON. An error has an HTTP status and a text.
 type AdminAnswer<T> = Result<T, (u16, String)>;
 
+/// The most addresses of clients in one request or answer. Each takes up to 70 bytes, and a request holds 64 KiB.
+pub(super) const MOST_SEEKERS: usize = 512;
+
 /// How long an operator's request waits for a leader, and the pause between two attempts.
 const ELECTION: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::info;
 
 use super::master_choice::{ChoiceEvent, Fitness, MasterChoice, Naming};
-use super::nodes::AdminRequest;
+use super::nodes::{AdminRequest, MOST_SEEKERS};
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::seekers::AskedAt;
 use crate::serve::sentinel::ClientAddress;
@@ -22,8 +22,6 @@ use crate::serve::sentinel_view::{SentinelNode, SentinelView};
 
 /// The time between two questions to a peer.
 const ROUND: Duration = Duration::from_millis(200);
-/// The most addresses of clients in one answer.
-const MOST_SEEKERS: usize = 512;
 
 /// The naming with which this node answers its peers.
 #[derive(Default)]

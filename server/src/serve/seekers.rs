@@ -24,6 +24,8 @@ use super::proposals::Proposals;
 
 /// A further address replaces the oldest.
 const MOST_ADDRESSES: usize = 4_096;
+/// A node sends only its newest addresses. A full list could evict the receiver's own newest ones.
+const SHARED_ADDRESSES: usize = 3_072;
 /// The time between two looks of a waiting request at whether the cluster is lost.
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -87,6 +89,13 @@ impl Seekers {
     /// From the oldest on.
     pub(crate) fn addresses(&self) -> MutexGuard<'_, VecDeque<(IpAddr, AskedAt)>> {
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The addresses that the other nodes should know, from the oldest on.
+    pub(crate) fn newest(&self) -> Vec<(IpAddr, AskedAt)> {
+        let addresses = self.addresses();
+        let first = addresses.len().saturating_sub(SHARED_ADDRESSES);
+        addresses.range(first..).copied().collect()
     }
 
     pub(super) fn asked_at(&self, address: IpAddr) -> Option<AskedAt> {
