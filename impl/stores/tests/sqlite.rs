@@ -111,6 +111,11 @@ fn the_founders_and_the_export_of_release_6_open_with_each_row_once() {
     opens_with_each_row_once("677f00a5");
 }
 
+#[test]
+fn the_founders_and_the_export_of_release_7_open_with_each_row_once() {
+    opens_with_each_row_once("800d276d");
+}
+
 /// `impl/tests/samples/README.md` describes the sample.
 fn opens_with_each_row_once(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
