@@ -13,7 +13,7 @@
 //! | `read` | answers linearizable reads after a round of messages | §6.4 |
 //! | `transfer` | hands leadership over to another server | §3.10 |
 //! | `durability` | handles the report that a write is durable | §3.8 |
-//! | `transmit` | builds every request to a peer | §3.4, §3.5, §5.3, §9.6 |
+//! | `transmit` | builds the requests that a server repeats | §3.4, §3.5, §5.3, §9.6 |
 //! | `added` | handles the inputs and messages that `Input` and `Body` lack | |
 
 mod added;
