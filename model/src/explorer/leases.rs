@@ -276,7 +276,7 @@ impl<R: Rules> Evidence<'_, R> {
 
     /// Says how far each clock has advanced, if each server has its own.
     fn own_clocks(&self, draft: &mut Draft) {
-        if self.after.clocks.are_counted() {
+        if self.after.clocks.has_own_clocks() {
             let ids = self.after.servers.iter().map(|server| server.node.id());
             let each =
                 ids.map(|id| format!("n{id}'s by {}", ticks(self.ticks_in(id, 1..=self.step))));

@@ -240,7 +240,7 @@ fn peer((id, peer): (&NodeId, &Progress)) -> PeerView {
 /// How many ticks a server's clock may still gain on each other clock, if each server has its own.
 fn clock(state: &State, id: NodeId) -> Vec<String> {
     let others = state.servers.iter().map(|other| other.node.id());
-    let others = others.filter(|other| *other != id && state.clocks.are_counted());
+    let others = others.filter(|other| *other != id && state.clocks.has_own_clocks());
     let gain = |other| match state.clocks.of(id, other) {
         0 => format!("n{id}'s clock may gain nothing more on n{other}'s"),
         more => format!("n{id}'s clock may still gain {} on n{other}'s", ticks(more)),

@@ -34,7 +34,7 @@ impl SliceModel {
         if sent.iter().any(|envelope| is_inquiry(&envelope.message)) {
             let unheard = self.after(state, action.with(Fates::ALL_LOST));
             return after.servers != state.servers
-                && unheard.is_some_and(|unheard| self.without_the_dead(unheard) == *after);
+                && unheard.is_some_and(|unheard| self.without_dead_messages(unheard) == *after);
         }
         !self.slice.delivers_at_once() || !action.fates().loses_from(sent.len())
     }

@@ -178,7 +178,7 @@ impl RandomRuns<'_> {
     }
 
     fn after(&self, state: &State, action: Action) -> Option<State> {
-        self.model.after(state, action).map(|next| self.model.without_the_dead(next))
+        self.model.after(state, action).map(|next| self.model.without_dead_messages(next))
     }
 
     /// Leaves out steps while the same claim or invariant still fails: long stretches first, then single

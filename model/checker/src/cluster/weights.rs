@@ -40,7 +40,7 @@ impl StepWeights {
             let action = actions.swap_remove(self.choose(&actions));
             if let Some(next) = model.after(state, action) {
                 model.coverage().saw_action(action.kind());
-                return Some((action, model.without_the_dead(next)));
+                return Some((action, model.without_dead_messages(next)));
             }
         }
         None

@@ -281,7 +281,7 @@ impl<'a> Judge<'a> {
             }
 
             outcome.add_verdict(verdict);
-            let neglected = slice_duties::in_step(params, NOW, (before, input, &after), &effects);
+            let neglected = slice_duties::in_step(params, NOW, before, input, &after, &effects);
             outcome.add_breaches(neglected);
 
             let published = effects.publish.unwrap_or_else(|| protocol.read_view(before));

@@ -144,7 +144,7 @@ impl Membership {
     /// Up to seven voters, perhaps learners and further servers, and three changes or their cancellation.
     pub(super) fn random(draws: &mut Draws) -> Membership {
         let voters = 1 + draws.below(MOST_VOTERS);
-        // Sets of more than eight servers are searched in another way.
+        // One cluster in 16 is large: the specification looks up ids differently in sets of more than eight.
         let others = if draws.below(16) == 0 { 10 } else { draws.below(3) };
         let servers = (voters + others).max(2);
         let learners = ids(voters, servers).filter(|_| draws.below(4) > 0).collect();

@@ -8,7 +8,7 @@ use crate::server::Operation;
 use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fate};
 use crate::state_space::model::SliceModel;
-use crate::state_space::outcomes::Aftermath;
+use crate::state_space::outcomes::StepDetails;
 use crate::state_space::state::State;
 
 /// The messages that servers send in an action.
@@ -54,7 +54,7 @@ impl SliceModel {
         let Some((id, operation)) = acts else { return ActionMessages::default() };
 
         let outcome = self.act(state, id, operation);
-        let Aftermath { lost, reads, reasons } =
+        let StepDetails { lost, reads, reasons } =
             self.put(&mut during, id, outcome, self.real_fates(action));
 
         let fated = |(position, envelope)| (envelope, action.fates().of(position));

@@ -60,6 +60,7 @@ pub fn step(model: &SliceModel, before: &State, action: Action, after: &State) -
     clauses.join("; ")
 }
 
+/// The first clause of a step: the request that the action sends, or else the action itself.
 fn opening(model: &SliceModel, action: &Action, request: Option<&Envelope>) -> String {
     match (action, request) {
         (Action::Exchange(..), Some(request)) => sending(request),

@@ -39,7 +39,7 @@ impl SliceModel {
 
         // The first step that also leaves the same messages wins, or else the first step.
         let differs =
-            |(_, next): &(Action, State)| self.without_the_dead(next.clone()).net != after.net;
+            |(_, next): &(Action, State)| self.without_dead_messages(next.clone()).net != after.net;
         steps.into_iter().min_by_key(differs).unwrap_or_else(|| (action, after.clone()))
     }
 

@@ -58,7 +58,9 @@ pub fn at_rest(
 pub(crate) fn in_step(
     params: &Params,
     now: Instant,
-    (before, input, after): (&Node, &Input, &Node),
+    before: &Node,
+    input: &Input,
+    after: &Node,
     effects: &Effects,
 ) -> Breaches {
     let mut breaches = Breaches::at(now);

@@ -64,7 +64,7 @@ impl Interned<Server> {
 ///
 /// The symmetry reduction sorts only under the asynchronous network. That network delivers in any order,
 /// so sorting loses no run. `the_reductions_change_no_verdict` (`model/tests/reductions.rs`) guards this.
-pub(crate) fn in_order(server: Interned<Server>) -> Interned<Server> {
+pub(crate) fn with_sorted_gate(server: Interned<Server>) -> Interned<Server> {
     if server.gate.held().count() < 2 {
         return server;
     }

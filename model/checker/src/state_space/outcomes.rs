@@ -15,7 +15,7 @@ use crate::state_space::state::State;
 
 /// What happens in a step that the next state does not show.
 #[derive(Default)]
-pub(crate) struct Aftermath {
+pub(crate) struct StepDetails {
     /// The answers that the network lost. The acting server's own messages are not among them.
     pub(crate) lost: Vec<Interned<Envelope>>,
     /// The answers to reads.
@@ -33,10 +33,10 @@ impl SliceModel {
         id: NodeId,
         outcome: Interned<Reaction>,
         fates: Fates,
-    ) -> Aftermath {
-        let mut after = Aftermath::default();
-        self.put_from(state, id, outcome, fates, &mut 0, &mut after);
-        after
+    ) -> StepDetails {
+        let mut details = StepDetails::default();
+        self.put_from(state, id, outcome, fates, &mut 0, &mut details);
+        details
     }
 
     /// The same in the middle of a step, after `sent` messages.
@@ -47,10 +47,10 @@ impl SliceModel {
         outcome: Interned<Reaction>,
         fates: Fates,
         sent: &mut usize,
-        after: &mut Aftermath,
+        details: &mut StepDetails,
     ) {
         self.store_reaction(state, id, outcome);
-        self.note_reaction(&outcome, after);
+        self.note_reaction(&outcome, details);
         if !outcome.moved.is_nothing() {
             self.move_times(state, id, outcome.moved);
         }
@@ -67,19 +67,19 @@ impl SliceModel {
                 Fate::Parked => state.add(envelope),
                 Fate::Arrives if state.budget.is_open(from, to) => {
                     let answer = self.act(state, to, Operation::Receive(envelope));
-                    self.put_from(state, to, answer, fates, sent, after);
+                    self.put_from(state, to, answer, fates, sent, details);
                 }
-                Fate::Lost if first > 0 => after.lost.push(envelope),
+                Fate::Lost if first > 0 => details.lost.push(envelope),
                 Fate::Arrives | Fate::Lost => {}
             }
         }
     }
 
     /// Keeps the parts of a reaction that the next state does not show.
-    fn note_reaction(&self, outcome: &Reaction, after: &mut Aftermath) {
+    fn note_reaction(&self, outcome: &Reaction, details: &mut StepDetails) {
         let reads = outcome.events.iter().filter(|it| matches!(it, Event::ReadAnswered { .. }));
-        after.reads.extend(reads.cloned());
-        after.reasons.extend_from_slice(&outcome.reasons);
+        details.reads.extend(reads.cloned());
+        details.reasons.extend_from_slice(&outcome.reasons);
 
         if let Some(recorded) = &self.recorded {
             let mut recorded = recorded.lock().expect("no thread panics here");

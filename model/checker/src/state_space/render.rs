@@ -63,7 +63,7 @@ fn times(state: &State, server: &Server) -> Vec<String> {
     }
     times.extend(answers(state, server));
 
-    if clocks.are_counted() {
+    if clocks.has_own_clocks() {
         let others = state.servers.iter().map(|other| other.node.id());
         let others = others.filter(|other| *other != node.id());
         let gains = others.map(|other| format!("{} on n{other}", clocks.of(node.id(), other)));

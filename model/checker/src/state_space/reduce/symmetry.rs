@@ -23,9 +23,9 @@ use quorate_spec::{Envelope, NodeId, Rename};
 use quorate_testbed::server::Server;
 
 use crate::server::clocks::Leeway;
-use crate::server::in_order;
 use crate::server::intern::{Internable, Interned, content_hash};
 use crate::server::permutations;
+use crate::server::with_sorted_gate;
 use crate::state_space::slice::{NetworkModel, Slice};
 use crate::state_space::slots::CacheMemory;
 use crate::state_space::state::{Net, Servers, State};
@@ -85,7 +85,7 @@ impl Canonical {
     #[must_use]
     pub(crate) fn of(&self, mut state: State) -> State {
         if self.sorts_gates {
-            state.servers.iter_mut().for_each(|server| *server = in_order(*server));
+            state.servers.iter_mut().for_each(|server| *server = with_sorted_gate(*server));
         }
 
         let keys = keys(&state);
@@ -131,7 +131,7 @@ impl Canonical {
         let mut servers: Servers = state.servers.clone();
         for (old, server) in state.servers.iter().enumerate() {
             let server = self.servers.of(&(), (*server, renaming));
-            let server = if self.sorts_gates { in_order(server) } else { server };
+            let server = if self.sorts_gates { with_sorted_gate(server) } else { server };
             servers[usize::from(names[old])] = server;
         }
 
@@ -196,7 +196,7 @@ fn keys(state: &State) -> Keys {
 
 /// Adds to each server's signature how far its clock may gain on the others.
 pub(crate) fn add_clocks_to_keys(keys: &mut [u64], clocks: Leeway) {
-    if !clocks.are_counted() {
+    if !clocks.has_own_clocks() {
         return;
     }
 

@@ -70,7 +70,7 @@ impl LiveMessages {
         }
     }
 
-    /// Does what `SliceModel::without_the_dead` does.
+    /// Does what `SliceModel::without_dead_messages` does.
     pub(super) fn drop_dead_messages(&mut self, parts: &mut Parts, state: &mut NumberedState) {
         if !parts.model.slice.reduced || state.net.is_empty() {
             return;

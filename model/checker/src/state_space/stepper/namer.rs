@@ -3,7 +3,7 @@
 use super::memo::{ColumnMemo, Memo};
 use super::numbering::Id;
 use super::parts::{NumberedState, Parts};
-use crate::server::in_order;
+use crate::server::with_sorted_gate;
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::{Renaming, add_clocks_to_keys};
 use crate::state_space::slice::NetworkModel;
@@ -93,12 +93,12 @@ impl Namer {
         let mut keys = [0u64; MAX_SERVERS];
         for (key, id) in keys.iter_mut().zip(&mut state.servers[..count]) {
             if parts.servers[*id].is_unsorted {
-                *id = self.sorted_gates.of(parts, *id, with_sorted_gate);
+                *id = self.sorted_gates.of(parts, *id, sorted_if_async);
             }
             *key = parts.servers[*id].signature;
         }
 
-        if state.clocks.are_counted() {
+        if state.clocks.has_own_clocks() {
             add_clocks_to_keys(&mut keys[..count], state.clocks);
         }
         for id in &state.net {
@@ -149,7 +149,7 @@ impl Namer {
                 |parts, id| parts.servers[id].renamed.get_mut(place),
                 |parts, (id, code)| {
                     let renamed = parts.server(Renaming(code).renamed(*parts.servers.value(id)));
-                    with_sorted_gate(parts, renamed)
+                    sorted_if_async(parts, renamed)
                 },
             );
             state.servers[usize::from(*new)] = renamed;
@@ -192,9 +192,9 @@ fn place_of(names: &NameArray) -> usize {
 }
 
 /// Only an asynchronous network ignores the order in which messages leave a gate.
-fn with_sorted_gate(parts: &mut Parts, server: Id) -> Id {
+fn sorted_if_async(parts: &mut Parts, server: Id) -> Id {
     match parts.model.slice.network {
-        NetworkModel::Async => parts.server(in_order(*parts.servers.value(server))),
+        NetworkModel::Async => parts.server(with_sorted_gate(*parts.servers.value(server))),
         NetworkModel::Pull { .. } => server,
     }
 }

@@ -16,7 +16,7 @@ use super::numbering::{Id, Numbering, UNKNOWN};
 use crate::server::clocks::{Leeway, TimeShift};
 use crate::server::fingerprint::Fingerprint;
 use crate::server::intern::{Interned, content_hash};
-use crate::server::{Reaction, in_order};
+use crate::server::{Reaction, with_sorted_gate};
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::keys_of_message;
 use crate::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
@@ -236,7 +236,7 @@ impl<'a> Parts<'a> {
             ServerPart {
                 fingerprint: it.fingerprint(),
                 signature: if model.slice.symmetric { it.signature() } else { 0 },
-                is_unsorted: in_order(it) != it,
+                is_unsorted: with_sorted_gate(it) != it,
                 candidate: candidate.map(|id| id.0 as u8),
                 has_old_vote: it.last_vote.is_some_and(|(of, _)| of < term),
                 renumbers: node.is_leader() && node.clone().renumber_rounds() > 0,
