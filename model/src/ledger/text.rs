@@ -123,9 +123,10 @@ The checks assume what [the proof assumes](spec/proof/README.md#what-you-have-to
   with crashes cover what happens before a write is reported.
 - **Times forgotten**: a state forgets times that can no longer matter (`model/checker/src/state_space/reduce/old_times.rs`).
 - **What is compared**: `model/tests/reductions.rs` compares the verdicts of small slices with and without the first
-  four reductions, for each claim but Refines and each mutant. `.ci/long` runs it. *Writes at once* may hide a violation, so the test
-  shows only that it invents none. *Times forgotten* is compared without mutants, and for LeaseExclusive and
-  LinearizableRead alone (`model/tests/clocks.rs`).
+  four reductions, for each claim but Refines and each mutant. `.ci/long` runs it. Its slices have no clocks and no reads.
+  *Writes at once* may hide a violation, so the test shows only that it invents none. *Times forgotten* is compared for
+  LeaseExclusive and LinearizableRead without mutants (`model/tests/clocks.rs`), and on two servers under three mutants
+  (`model/tests/actors.rs`).
 - **Hash collisions**: two states with the same 96-bit fingerprint count as one, and the second is not visited. If
   fingerprints are like random numbers, n states have about n²/2⁹⁷ collisions: less than 10⁻¹¹ for a billion states.
   Stateright's fingerprints have 64 bits. It searches the same slices, and must find the same number of states. Each

@@ -271,7 +271,7 @@ impl SimulatedCluster {
     pub(crate) fn end_of_transfer(&self, id: usize) -> Option<Input> {
         let mut peers = (0..self.servers.len() as u64).map(NodeId);
         peers.find_map(|peer| {
-            let index = self.servers[id].moves_snapshot_to(peer)?;
+            let index = self.servers[id].snapshot_in_flight_to(peer)?;
             Some(Input::SnapshotFailed { peer, index })
         })
     }

@@ -91,7 +91,7 @@ impl Server {
     /// The last index of the snapshot that the server is transferring to this peer, if there is
     /// one.
     #[must_use]
-    pub fn moves_snapshot_to(&self, peer: NodeId) -> Option<Index> {
+    pub fn snapshot_in_flight_to(&self, peer: NodeId) -> Option<Index> {
         let Role::Leader(leadership) = self.node.role() else { return None };
         match leadership.peers.get(&peer)?.pace {
             Pace::Snapshot(index) => Some(index),

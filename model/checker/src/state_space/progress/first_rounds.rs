@@ -102,7 +102,7 @@ fn peers_with_snapshot(model: &SliceModel, state: &State, server: &Server) -> u8
     }
 
     let mut peers = 0;
-    for peer in model.ids().filter(|peer| server.moves_snapshot_to(*peer).is_some()) {
+    for peer in model.ids().filter(|peer| server.snapshot_in_flight_to(*peer).is_some()) {
         if state.server(peer).node.log().covers(server.node.log().base()) {
             peers |= 1 << peer.0;
         }

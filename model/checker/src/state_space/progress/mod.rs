@@ -243,7 +243,7 @@ impl<'a> BenignRun<'a> {
         let at = id.0 as usize;
         self.act(id, Operation::Report(self.servers[at].disk.pending.len() as u8));
         for peer in self.ids().filter(|peer| arrived >> peer.0 & 1 == 0) {
-            if self.servers[at].moves_snapshot_to(peer).is_some() {
+            if self.servers[at].snapshot_in_flight_to(peer).is_some() {
                 self.act(id, Operation::StopMoving(peer));
             }
         }
