@@ -1,8 +1,9 @@
 //! Bugs to plant, which show that each property can fail within the bounds.
 
+use quorate_spec::rules::{Pledge, Unwritten};
 use quorate_spec::{
     Configuration, Duration, EntryId, HardState, Instant, NodeId, Params, Protocol, Refusal, Rules,
-    Sound, Target, Term,
+    Sound, Target, Term, WriteId,
 };
 
 /// A change of production's rules, which are called [`Sound`].
@@ -30,6 +31,14 @@ pub enum Bug {
     LeaseBeforeOwnCommit,
     /// A server votes without comparing the candidate's log with its own.
     IgnoresLogs,
+    /// A server sends its vote before its disk has it.
+    GrantsBeforeDurable,
+    /// A follower acknowledges entries before its disk has them.
+    AcksBeforeDurable,
+    /// A snapshot also erases the entries that follow it.
+    DropsMatchingLog,
+    /// A leader answers a read without asking a quorum.
+    ReadsUnconfirmed,
 }
 
 /// Each bug, a scenario that shows it, and the properties that it must break there.
@@ -46,6 +55,10 @@ pub const BUGS: &[(Bug, &str, &[&str])] = &[
     (Bug::PreVoteForgetsVote, "elect", &["ElectionSafety"]),
     (Bug::LeaseBeforeOwnCommit, "lease", &["NoStaleRead"]),
     (Bug::IgnoresLogs, "command", &["CommitSurvives", "StateMachineSafety", "NoFatalError"]),
+    (Bug::GrantsBeforeDurable, "stall", &["ElectionSafety"]),
+    (Bug::AcksBeforeDurable, "unsynced", &["CommitSurvives"]),
+    (Bug::DropsMatchingLog, "snapshot", &["CommitSurvives"]),
+    (Bug::ReadsUnconfirmed, "read", &["NoStaleRead"]),
 ];
 
 impl Bug {
@@ -95,5 +108,21 @@ impl Rules for Bug {
     fn hard_state_to_write(&self, before: HardState, after: HardState) -> Option<HardState> {
         let write = Sound.hard_state_to_write(before, after)?;
         Some(if *self == Bug::ForgetsVote { HardState { voted_for: None, ..write } } else { write })
+    }
+
+    fn needs(&self, pledge: Pledge, unwritten: Unwritten) -> WriteId {
+        match (self, pledge) {
+            (Bug::GrantsBeforeDurable, Pledge::Vote) => WriteId::NONE,
+            (Bug::AcksBeforeDurable, Pledge::Entries(_)) => unwritten.hard_state,
+            _ => Sound.needs(pledge, unwritten),
+        }
+    }
+
+    fn keeps_log(&self, last: EntryId, term_here: Option<Term>) -> bool {
+        *self != Bug::DropsMatchingLog && Sound.keeps_log(last, term_here)
+    }
+
+    fn confirms_round(&self, round: u64, reached: u64) -> bool {
+        *self == Bug::ReadsUnconfirmed || Sound.confirms_round(round, reached)
     }
 }

@@ -8,6 +8,9 @@ use serde_json::Value;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-actors");
 
+/// With the wider bound, the search begins breadth first, and finds this run far sooner.
+const LOST_PROMISE: &str = "ForgetsPromise LeaseExclusive --crashes 2";
+
 fn run(arguments: &str) -> Output {
     Command::new(PROGRAM).args(arguments.split(' ')).output().expect("the program starts")
 }
@@ -107,7 +110,7 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
     for (arguments, cause) in [
         ("LongLease", "holds a lease until 14, and its clock shows only 13, but"),
         ("LongLease NoStaleRead", "so a read there misses the entry 2@t2"),
-        ("ForgetsPromise LeaseExclusive", "lost in a crash"),
+        (LOST_PROMISE, "lost in a crash"),
         ("ChangesInOneStep ElectionSafety", "these two quorums share no server"),
         ("ForgetsVote", "crashed, and voted for both"),
         ("CountsOldVotes", "vote was of an earlier term"),
@@ -135,7 +138,7 @@ fn disjoint_quorums_are_named_after_one_step() {
 
 #[test]
 fn the_page_names_the_bug_and_shows_leases_promises_and_crashes() {
-    let explorer = Explorer::open("ForgetsPromise LeaseExclusive");
+    let explorer = Explorer::open(LOST_PROMISE);
     let picture = explorer.picture();
     let story = explorer.said.split_once(" This run violates").expect("a run").0;
     for part in ["Planted bug: ForgetsPromise", story, "'lease'", "'promise'", "'crash'"] {

@@ -72,10 +72,14 @@ pub(crate) fn help() -> String {
 /// The error for this word, with the nearest known one.
 pub(crate) fn unknown(word: &str) -> String {
     let mut known = bugs();
-    known.extend(Scenario::all().map(|it| it.name.to_owned()));
     known.extend(properties().into_iter().map(str::to_owned));
     known.extend(ALIASES.map(|(alias, _)| alias.to_owned()));
     known.extend(OPTIONS.map(str::to_owned));
+
+    // Flags of the larger checker, such as --commands, look like the names of scenarios.
+    if !word.starts_with('-') {
+        known.extend(Scenario::all().map(|it| it.name.to_owned()));
+    }
 
     // The dashes of an option make it no more like another.
     let most_changes = word.trim_start_matches('-').len().div_ceil(3);

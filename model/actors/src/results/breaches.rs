@@ -180,7 +180,7 @@ fn writes(change: &Change, found: &mut Vec<String>) {
     if let Some(missing) = unwritten(new)
         && unwritten(old).as_ref() != Some(&missing)
     {
-        found.push(format!("does not write {missing}"));
+        found.push(format!("has a disk that will lack {missing}"));
     }
 
     if overrates_disk(new) && !overrates_disk(old) {
@@ -245,20 +245,20 @@ fn departures(change: &Change, found: &mut Vec<String>) {
 fn request(change: &Change, found: &mut Vec<String>) {
     let Some((_, message)) = change.received else { return };
     let Body::AppendEntries { prev, entries, leader_commit } = &message.body else { return };
-    if !accepts(change) {
+    if !acts_on_request(change) {
         return;
     }
 
     let old = change.old.node.log();
     let new = change.new.node.log();
     if message.term < change.old.node.current_term() {
-        found.push(format!("accepts a request of the past term {:?}", message.term));
+        found.push(format!("acts on a request of the past term {:?}", message.term));
     }
     if !old.covers(*prev) {
-        found.push(format!("accepts the request, although its log lacks {prev:?}"));
+        found.push(format!("acts on the request, although its log lacks {prev:?}"));
     }
     if let Some(entry) = entries.ids(prev.index).find(|it| !new.covers(*it)) {
-        found.push(format!("accepts the request, but does not take {entry:?}"));
+        found.push(format!("acts on the request, but does not take {entry:?}"));
     }
 
     let end = entries.last_index(prev.index);
@@ -279,8 +279,8 @@ fn request(change: &Change, found: &mut Vec<String>) {
     }
 }
 
-/// Whether the follower acts on the leader's request. Its answer may still wait for a write.
-fn accepts(change: &Change) -> bool {
+/// The follower's answer may still wait for a write, and may even be a refusal.
+fn acts_on_request(change: &Change) -> bool {
     let has_new_log = change.old.node.log() != change.new.node.log();
     has_new_log || change.commit().is_some() || change.acknowledgement().is_some()
 }
@@ -298,8 +298,8 @@ fn snapshot(change: &Change, found: &mut Vec<String>) {
     if old.covers(snapshot.last) && !dropped.is_empty() {
         found.push(format!("truncates {dropped:?}, which the snapshot does not contradict"));
     }
-    if accepts(change) && !new.covers(snapshot.last) {
-        found.push(format!("accepts the snapshot, but keeps a log without {:?}", snapshot.last));
+    if acts_on_request(change) && !new.covers(snapshot.last) {
+        found.push(format!("acts on the snapshot, but keeps a log without {:?}", snapshot.last));
     }
 }
 

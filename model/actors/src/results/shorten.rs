@@ -1,6 +1,5 @@
 //! Removes the steps of a run that its result does not need.
 
-use quorate_spec::Kind;
 use stateright::Model;
 use stateright::actor::ActorModelAction::{Deliver, Drop};
 use stateright::actor::{Envelope, Id};
@@ -70,13 +69,6 @@ fn adapted(state: &State, action: &Action) -> Option<Action> {
 
 fn similar(state: &State, src: Id, dst: Id, msg: &Msg) -> Option<Envelope<Msg>> {
     let on_link = state.network.iter_deliverable().filter(|it| it.src == src && it.dst == dst);
-    let alike = on_link.filter(|it| kind(it.msg) == kind(msg));
+    let alike = on_link.filter(|it| it.msg.kind() == msg.kind());
     alike.max_by_key(|it| (it.msg == msg, it.msg)).map(|it| it.to_cloned_msg())
-}
-
-fn kind(msg: &Msg) -> Option<Kind> {
-    match msg {
-        Msg::Raft { message, .. } => Some(message.body.kind()),
-        Msg::Read(_) => None,
-    }
 }

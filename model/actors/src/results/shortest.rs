@@ -1,4 +1,4 @@
-//! Finds a shortest run to a state that a search has already found. No verdict depends on this file.
+//! Finds a shortest run to a goal, breadth first. Only Stateright's search can say that a property holds.
 //!
 //! Stateright's breadth-first search has no symmetry, so it would visit up to six times as many states.
 
@@ -10,30 +10,31 @@ use stateright::Model;
 
 use crate::{Action, RaftModel, State, symmetry};
 
-/// Within wide bounds, the goal may lie behind more states than the memory holds. A time limit
-/// does not end this search, because the same violation must always give the same run.
-const MOST_STATES: usize = 1_000_000;
-
 /// An action, and the position of the step before it.
 struct Step {
     action: Action,
     before: Option<usize>,
 }
 
-/// A shortest run to the goal, unless that takes too long to find.
-pub(super) fn shortest(model: &RaftModel, is_goal: &dyn Fn(&State) -> bool) -> Option<Vec<Action>> {
+/// A shortest run to the goal, unless that lies behind more than `most_states`.
+pub(super) fn shortest(
+    model: &RaftModel,
+    most_states: usize,
+    is_goal: &mut dyn FnMut(&State) -> bool,
+) -> Option<Vec<Action>> {
     let representative = symmetry(&model.cfg);
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
 
-    let mut seen = HashSet::new();
+    let first = model.init_states().remove(0);
+    let mut seen = HashSet::from([hasher.hash_one(representative(&first))]);
     let mut steps = Vec::new();
-    let mut queue = VecDeque::from([(model.init_states().remove(0), None)]);
+    let mut queue = VecDeque::from([(first, None)]);
 
     while let Some((state, last_step)) = queue.pop_front() {
         if is_goal(&state) {
             return Some(actions_up_to(&steps, last_step));
         }
-        if seen.len() > MOST_STATES {
+        if seen.len() > most_states {
             return None;
         }
 
