@@ -19,11 +19,15 @@ const MAIN_CLAIMS: [(&str, Claim, &str); 4] = [
         "terms and membership changes, among the servers whose logs hold every committed entry",
     ),
     ("Leases", Claim::LeaseExclusive, "assuming that a lease ends before followers may vote again"),
-    ("Pre-vote", Claim::NonDisruption, "while a quorum hears a leader that does not hand over"),
+    (
+        "Pre-vote",
+        Claim::NonDisruption,
+        "assuming that a quorum has heard the leader ever since the pre-vote began, and that the leader does not hand over",
+    ),
 ];
 
-/// The actor model has late messages, so its NonDisruption needs this exception.
-const EARLIER_PRE_VOTE: &str = " In this model, a leader may still be deposed after a handover, or by \
+/// Raft itself has these exceptions, so they stand beside the claim, and not beside one kind of evidence.
+const EARLIER_PRE_VOTE: &str = " Raft still lets a leader be deposed after a handover, or by \
     pre-votes that a quorum granted before it heard that leader.";
 
 /// The beginning of the page.
@@ -54,8 +58,8 @@ The searches also have further limits: see [the scenarios](model/actors/README.m
         let exception = if claim == Claim::NonDisruption { EARLIER_PRE_VOTE } else { "" };
         let command = String::from_iter(ActorResults::breaking(claim.name()));
         let lines = [
-            format!("**{topic}** ({claim}). {}\n", claim.entry().sentence),
-            format!("- Actor model: {}{exception}", actors.with_bounds(claim.name())),
+            format!("**{topic}** ({claim}). {}{exception}\n", claim.entry().sentence),
+            format!("- Actor model: {}", actors.with_bounds(claim.name())),
             format!("- Checker: {}", checked(claim, results)),
             format!("- {}", proved(claim, scope)),
             format!("- Plant a bug, and watch it fail: `{command}`"),
