@@ -62,6 +62,7 @@ fn fold(text: &str, width: usize) -> String {
         let start = line.len() - line.trim_start().len();
         let mut words = line[start..].split(' ');
         let mut folded = " ".repeat(start) + words.next().unwrap_or_default();
+
         for word in words {
             if folded.chars().count() + 1 + word.chars().count() > width {
                 lines.push(folded.trim_end().to_owned());

@@ -27,7 +27,7 @@ impl SliceModel {
         let mut run = begin(self, state, 0);
         let start = run.clone();
         let lack = match run.until_commit() {
-            Some(leader) => run.lack_despite_commits(start, leader, claim, &state.history.reads),
+            Some(leader) => run.other_lack(start, leader, claim, &state.history.reads),
             None => run.lack_of_leader(),
         };
         vec![format!("If no further fault happens, {lack}.")]
@@ -164,13 +164,7 @@ impl BenignRun<'_> {
     }
 
     /// What this claim lacks, although the leader commits.
-    fn lack_despite_commits(
-        &mut self,
-        start: Self,
-        leader: NodeId,
-        claim: Claim,
-        reads: &Reads,
-    ) -> String {
+    fn other_lack(&mut self, start: Self, leader: NodeId, claim: Claim, reads: &Reads) -> String {
         self.exchange();
 
         let node = self.node(leader);
