@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::client::Client;
-use crate::cluster::{Cluster, QUORATE, text};
+use crate::cluster::{Cluster, QUORATE, eventually, text};
 use crate::facts::{Facts, fields, flags, hold};
 
 const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/interface.txt");
@@ -103,6 +103,8 @@ fn outputs(cluster: &mut Cluster, program: &Path, facts: &mut Facts) {
         fields(&format!("json {} ", command[0]), &cluster.operate(1, command), facts);
     }
     cluster.lose(2);
+    // This field appears only once a link has been down for some seconds.
+    eventually("the node reports the link", || cluster.status(1).get("troubles").map(drop));
     fields("json status ", &cluster.operate(1, &["status"]), facts);
 
     let info = Client::new(cluster.port(1)).call("INFO");

@@ -18,6 +18,7 @@ const RELEASE_3: &str = "410e320";
 const RELEASE_4: &str = "a3a62227";
 const RELEASE_5: &str = "9a7c06b1";
 const RELEASE_6: &str = "677f00a5";
+const RELEASE_7: &str = "800d276d";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -69,6 +70,11 @@ fn the_directory_of_release_6_opens_whole() {
     opens_with_its_old_copy(RELEASE_6);
 }
 
+#[test]
+fn the_directory_of_release_7_opens_whole() {
+    opens_with_its_old_copy(RELEASE_7);
+}
+
 fn opens_with_its_old_copy(release: &str) {
     let mut cluster = opened_whole(release);
     assert_eq!(cluster.status(1)["level"], 3);
@@ -115,7 +121,9 @@ fn opened_whole(release: &str) -> Cluster {
 
 #[test]
 fn a_backup_of_each_format_opens_whole() {
-    [RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6].into_iter().for_each(backups_open_whole);
+    [RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7]
+        .into_iter()
+        .for_each(backups_open_whole);
 }
 
 fn backups_open_whole(release: &str) {
