@@ -43,7 +43,7 @@ use crate::storage::record::Record;
 use crate::storage::{Lookup, Storage, StorageError, Stretch};
 
 pub use self::laws::Law;
-#[cfg(test)]
+#[cfg(all(test, feature = "optimised"))]
 pub(crate) use self::script::random;
 pub use self::script::{Contents, Script, ScriptAction};
 #[doc(hidden)]

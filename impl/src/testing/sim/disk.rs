@@ -138,7 +138,7 @@ impl SimDisk {
     }
 
     /// Harms the snapshot with which the log begins. The node must be down.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "optimised"))]
     pub(super) fn lose_snapshot(&self, is: impl Fn(&str) -> bool, removes: bool) {
         let list = self.0.files.find(super::at_rest::is_list);
         self.0.files.harm(is, removes);
