@@ -60,7 +60,7 @@
 // Also in this folder: the tests that run the real node under simulated faults, and the means to break
 // the driver's promises one at a time.
 #[cfg(any(test, feature = "testing"))]
-#[cfg_attr(not(test), allow(dead_code, reason = "only this crate's tests list the promises"))]
+#[cfg_attr(not(feature = "optimised"), allow(dead_code, reason = "only tests list the promises"))]
 mod broken;
 #[cfg(any(test, feature = "testing"))]
 mod killed_store;
