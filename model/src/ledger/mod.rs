@@ -118,7 +118,7 @@ fn deep_slices(record: &ResultFile) -> String {
         number => format!("{number} of the {all}"),
     };
     format!(
-        "The tables leave out the *deep slices*, which take an hour or more.\n\
+        "The tables leave out the *deep slices*, which together take an hour or more.\n\
          {checked} deep slices were checked with the present specification.{older}\n"
     )
 }
