@@ -187,6 +187,23 @@ impl Cluster {
         let sent =
             Command::new("kill").args(["-s", name, &self.process_id(id).to_string()]).status();
         assert!(sent.expect("there is `kill`").success());
+
+        // The threads run on until one of them takes the signal, which can be late on a busy machine.
+        if name == "STOP" {
+            eventually("the node is frozen", || self.is_frozen(id).then_some(()));
+        }
+    }
+
+    /// Whether every thread of the node has stopped. Without `/proc`, that is assumed.
+    fn is_frozen(&self, id: u64) -> bool {
+        let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", self.process_id(id))) else {
+            return true;
+        };
+
+        threads.flatten().all(|thread| {
+            let status = std::fs::read_to_string(thread.path().join("status"));
+            status.is_ok_and(|status| status.contains("State:\tT"))
+        })
     }
 
     /// Kills the node. Its data stays.
