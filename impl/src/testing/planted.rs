@@ -136,8 +136,14 @@ async fn a_second_vote_reaches_neither_the_network_nor_the_disk() {
 async fn a_correct_node_counts_its_steps_and_writes_no_file() {
     let folder = tempfile::tempdir().expect("there is a temporary folder");
     let (node, granted, _) = two_candidates(Bug::None, &folder.path().join("new")).await;
+
+    // `cargo test` stops here if the rule for votes is broken, before the actor model runs.
+    if let Some(error) = node.verify_error() {
+        panic!("{error}\nFor a whole counterexample, run: cargo test --test actor_model");
+    }
+
     assert_eq!((node.stopped().await, granted), (StopReason::Shutdown, vec![ALL[1]]));
-    assert!(node.verify_error().is_none() && !folder.path().join("new").exists());
+    assert!(!folder.path().join("new").exists());
     let metrics = node.metrics();
     let count =
         |line: &str| line.strip_prefix("quorate_verified_steps_total{node=\"1\"} ")?.parse().ok();
