@@ -15,7 +15,7 @@
 //! * After `--per-snapshot` entries (40,000), both nodes take a snapshot, and compact their logs. If the
 //!   writes would need more than a minute for that, empty commands fill the log first.
 //! * A third node joins on an empty directory, receives the snapshot and restores it. It has caught
-//!   up when it has applied everything that was committed 10 ms before.
+//!   up when it has applied everything that was committed 5 ms before.
 //! * Then 1 % of the values change: first values with adjacent keys, later the same number with
 //!   scattered keys. After each change, the next snapshots write only the chunks that are new.
 //!   This takes six more snapshots, and `--join-only` skips it.

@@ -91,6 +91,7 @@ fn run(
     resources: &Resources,
     start: Instant,
 ) -> SliceResult {
+    // `exhaust` has no limit of steps, so our own search takes a bounded slice.
     let bounded = matches!(slice.declared, Declared::Bounded(_));
     if slice.actors {
         super::actors::exhaust(slice, guards, watch, resources, start)

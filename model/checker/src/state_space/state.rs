@@ -81,7 +81,7 @@ impl Budget {
         self.cut & link(from, to) == 0
     }
 
-    /// What is left after an action that changed its server, or did not. `None` if the action then
+    /// The budgets after an action that changed its server, or did not. `None` if the action then
     /// counts as never taken.
     #[must_use]
     pub(crate) fn after(mut self, action: Action, changes: bool) -> Option<Budget> {

@@ -115,8 +115,8 @@ impl Verdicts {
         self.is_sound.prefetch(&key);
     }
 
-    /// The same by the sum of the fingerprints of servers, history and cut links. The state itself is
-    /// needed only if the verdict is not cached.
+    /// Like `of`. The key is the sum of the fingerprints of servers, history and cut links. The state
+    /// itself is needed only if the verdict is not cached.
     pub(super) fn by_key(
         &self,
         model: &SliceModel,

@@ -18,7 +18,8 @@ use crate::cli::{Usage, claim_named, links, mutation_named, note, unknown};
 
 const NAME_SOMETHING: &str = "name slices, or describe a cluster as in --voters 3";
 
-/// What to check.
+/// What to check. In the checker, `search/check.rs` runs the slices, and `cluster/exhaustive.rs` searches a
+/// user's cluster.
 #[derive(Default)]
 pub(super) struct Plan {
     pub(super) mutation: Option<Mutation>,

@@ -1,7 +1,7 @@
 //! A request gets what it asked for, or a refusal whose reason is true.
 //!
 //! Only an accepted request changes the members that a leader aims at, or the target of its transfer
-//! (see `timers`). So after any run, these are those of the last accepted request.
+//! (see `timers`). So after any run, both come from the last accepted request.
 
 use quorate_spec::property::Claim;
 use quorate_spec::small::Set;

@@ -199,6 +199,8 @@ impl<'a> Expander<'a> {
     /// The false claims of each state.
     fn judge(&mut self, chunk: &[u8], task: Task<'_>) -> Vec<ClaimSet> {
         let count = self.unpack(chunk);
+
+        // A user's cluster has no open claims. `expand` judges its states, with `task.rejects`.
         if task.open.is_empty() {
             return vec![ClaimSet::NONE; count];
         }

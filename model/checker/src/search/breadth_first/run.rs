@@ -364,6 +364,7 @@ fn add_first_violations(known: &mut Vec<(Claim, StateId)>, new: &[(Claim, StateI
 }
 
 /// The state in which the last of the open claims fails, if all of them have failed. The search ends there.
+/// `None` if no claim is open.
 fn last_failure(open: ClaimSet, violations: &[(Claim, StateId)]) -> Option<StateId> {
     let all_fail = open.intersection(claims(violations)) == open;
     if !all_fail {

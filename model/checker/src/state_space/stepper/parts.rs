@@ -386,6 +386,7 @@ impl<'a> Parts<'a> {
         let keys: Vec<Fingerprint> = states.iter().map(key).collect();
         keys.iter().for_each(|key| verdicts.prefetch(*key));
 
+        // `broken` has the claims that steps have violated, and the verdict adds the claims about the state.
         let false_claims = |(state, key): (&NumberedState, Fingerprint)| {
             note_witness_in_messages(model, || self.state(state));
             let verdict = verdicts.by_key(model, key, || self.state(state));
