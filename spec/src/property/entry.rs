@@ -251,35 +251,35 @@ claims! {
     }
     "model/checker/src/state_space/progress/mod.rs" => {
         ElectionProgress: "From every reachable state, some fault-free run elects a leader that every member in reach follows.",
-            "§3.4, §9.6", "Benign::progress", needs [Calm],
+            "§3.4, §9.6", "SliceModel::progress", needs [Calm],
             constrains ["transition/election", "transition/pre_vote", "transition/term", "transition/transmit"],
             "As for NoDeadlock, but the servers may take turns in another order. A member is in reach if messages pass in both directions. NoDeadlock says whether that leader can commit. With a node's settings, a candidate also repeats its requests once in each heartbeat interval.";
         NoDeadlock: "From every reachable state, some fault-free run elects a leader that commits an entry of its term.",
-            "§3.9", "Benign::progress", needs [Calm],
+            "§3.9", "SliceModel::progress", needs [Calm],
             constrains ["transition/election", "transition/pre_vote", "transition/term", "transition/transmit"],
             "One run of bounded length is enough (AG EF). In this run the servers take turns in some order, and a server that hears a leader does not time out.";
         CommitProgress: "From every reachable state, some fault-free run commits the leader's new commands on every server in reach.",
-            "§3.5, §3.9", "Benign::progress", needs [Peers, Entries, Calm],
+            "§3.5, §3.9", "SliceModel::progress", needs [Peers, Entries, Calm],
             constrains ["transition/transmit", "transition/replication", "transition/append_entries"],
             "As for NoDeadlock, but the servers may take turns in another order. Commands are also committed while one follower's disk stays stalled, if no link is cut and the other servers are a quorum. That stall begins after the first exchange of messages. With a node's settings, a leader also accepts commands exactly up to `max_uncommitted`.";
         ReplicationProgress: "From every reachable state, some fault-free run gives every server in reach the leader's log.",
-            "§3.5, §3.9", "Benign::progress", needs [Peers, Entries, Calm],
+            "§3.5, §3.9", "SliceModel::progress", needs [Peers, Entries, Calm],
             constrains ["transition/transmit", "transition/replication", "transition/append_entries"],
             "As for NoDeadlock, but the servers may take turns in another order. The leader also learns that the servers have its log. With a node's settings, it keeps its window, sends new entries at once and a heartbeat in each interval, and sends the entries of a probe once.";
         ReconfigCompletes: "From every reachable state, some fault-free run completes the membership change under way.",
-            "§4.2.2, §4.3", "Benign::progress", needs [Changes, OpenLinks],
+            "§4.2.2, §4.3", "SliceModel::progress", needs [Changes, OpenLinks],
             constrains ["transition/membership", "configuration"],
             "As for NoDeadlock. Some leader ends with a committed simple configuration that names it and has no target. If a removed leader steps down, the run goes on. Every named server must be in reach: by design, a joint configuration waits for its new voters. With pre-vote on, a removed voter or learner commits its removal, if it is in no later term than the leader. If its log lacks earlier entries, it only gets the message, and only from a leader that it knows. With a node's settings, the leader appends each configuration as soon as it may.";
         SnapshotProgress: "From every reachable state, some fault-free run gives every server in reach what the leader's snapshot covers.",
-            "§5.3", "Benign::progress", needs [Snapshots, Calm],
+            "§5.3", "SliceModel::progress", needs [Snapshots, Calm],
             constrains ["transition/snapshot", "transition/transmit", "log"],
             "As for NoDeadlock. The leader also learns that the servers have it. A transfer that is under way when the run begins is reported lost only if its receiver lacks the leader's snapshot.";
         ReadProgress: "From every reachable state, some fault-free run answers every waiting read.",
-            "§6.4", "Benign::progress, reads::waits_for", needs [Reads, Calm],
+            "§6.4", "SliceModel::progress, reads::waits_for", needs [Reads, Calm],
             constrains ["transition/read", "transition/replication", "read_view"],
             "As for NoDeadlock. This applies to reads at the leader and at its followers. Until then, the server that was asked keeps waiting for the answer. A crash loses the reads of its server. A read may fail only in the step in which its server stops leading. The leader also serves a read while one follower's disk stays stalled, as for CommitProgress. With a node's settings, a follower asks again once in each heartbeat interval.";
         TransferProgress: "From every reachable state, some fault-free run ends the transfer of leadership under way, and a new transfer succeeds.",
-            "§3.10", "Benign::progress", needs [Transfers, Calm],
+            "§3.10", "SliceModel::progress", needs [Transfers, Calm],
             constrains ["transition/transfer", "transition/transmit"],
             "As for NoDeadlock. If the target is a voter in reach of the leader, it becomes leader. Cut links can prevent that: the target may reach no quorum, hear of a later term, or complete a waiting change that removes it. Then some leader must commit again. If the network loses the TimeoutNow messages, the transfer costs the leader nothing. If the target's disk stays stalled, as for CommitProgress, the cluster commits commands again. With a node's settings, every TimeoutNow is also compared with the target's match index.";
     }
