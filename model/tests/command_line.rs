@@ -202,3 +202,21 @@ fn shell_completions_and_a_man_page_are_printed() {
         "the help does not list these commands"
     );
 }
+
+#[test]
+fn the_error_without_a_command_names_every_command_of_the_help() {
+    let help = String::from_utf8(quorate_model(&["--help"]).stdout).unwrap();
+    let rows = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let rows = rows.take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "));
+    let commands: Vec<&str> = rows.filter_map(|line| line.split_whitespace().next()).collect();
+    assert!(commands.contains(&"record"), "{help}");
+
+    let error = refusal(&[]);
+    assert!(commands.iter().all(|command| error.contains(command)), "{error}");
+}
+
+#[test]
+fn the_error_about_staterights_limits_names_both() {
+    let error = refusal(&["check", "--voters", "2", "--stateright", "--max-states", "9"]);
+    assert!(error.contains("only --time-limit and --memory:"), "{error}");
+}

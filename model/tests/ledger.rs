@@ -290,3 +290,9 @@ fn the_bounds_of_a_slice_name_every_limit_and_reduction() {
     assert!(bounds("isolated-restart").contains("n0 leads term 1 and does not crash"));
     assert!(bounds("replication-stepwise").contains("≤ 1 entry a request, heartbeats beside"));
 }
+
+#[test]
+fn the_claims_about_progress_name_the_function_that_judges_them() {
+    let text = plain(Claim::NoDeadlock);
+    assert!(text.contains("SliceModel::progress"), "{text}");
+}

@@ -18,6 +18,7 @@ mod explained;
 mod explore;
 mod failures;
 mod generated;
+mod guesses;
 mod hosts;
 mod idle_settings;
 mod imports;
@@ -35,6 +36,7 @@ mod losses;
 mod math;
 mod modes;
 mod mutants;
+mod old_numbers;
 mod old_rules;
 mod one_server;
 mod own_cluster;
@@ -51,6 +53,7 @@ mod stock_page;
 mod tables;
 mod verdicts;
 mod violation;
+mod without_guesses;
 
 // The programs of docs/check/your-rules.md. `.ci/outside` also builds them outside the workspace.
 #[path = "../example/tests/invariant.rs"]

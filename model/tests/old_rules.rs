@@ -25,7 +25,7 @@ fn read(name: &str) -> Value {
 }
 
 /// The export of `explore` with these arguments, and the printed text in one line.
-fn explored(arguments: &[&str]) -> (Value, String) {
+pub(crate) fn explored(arguments: &[&str]) -> (Value, String) {
     let output = quorate_model(&[&["explore"], arguments, &["--export", "-"]].concat());
     let text = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success(), "{arguments:?}: {text}");
@@ -33,11 +33,11 @@ fn explored(arguments: &[&str]) -> (Value, String) {
     (export, Vec::from_iter(text.split_whitespace()).join(" "))
 }
 
-fn opened(file: &Path) -> (Value, String) {
+pub(crate) fn opened(file: &Path) -> (Value, String) {
     explored(&["--trace", file.to_str().unwrap()])
 }
 
-fn reopened(export: &Value) -> (Value, String) {
+pub(crate) fn reopened(export: &Value) -> (Value, String) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.json");
     std::fs::write(&file, export.to_string()).unwrap();
@@ -45,7 +45,7 @@ fn reopened(export: &Value) -> (Value, String) {
 }
 
 /// The fingerprint of each state. It covers the servers, the messages and the false claims.
-fn states(export: &Value) -> Vec<&Value> {
+pub(crate) fn states(export: &Value) -> Vec<&Value> {
     export["path"].as_array().unwrap().iter().map(|it| &it["state"]["fingerprint"]).collect()
 }
 

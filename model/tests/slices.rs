@@ -149,3 +149,18 @@ fn a_leader_is_elected_while_three_voters_grow_to_five() {
     }
     assert!(model.coverage().has_witness(Witness::JointInherited));
 }
+
+#[test]
+fn followers_that_are_writing_and_two_changes_in_a_row_catch_their_mutants() {
+    for check in [
+        "node-two-writing --mutant AcksAheadOfDisk --claim AckDurability",
+        "node-lease-writing --mutant AcksAheadOfDisk --claim AckDurability",
+        "node-shrink-twice --mutant ChangesBeforeCommitted --claim QuorumIntersection",
+        "node-shrink-twice --mutant ChangesBeforeCommitted --claim ElectionSafety",
+        "node-shrink-twice --mutant ChangesInOneStep --claim QuorumIntersection",
+        "node-shrink-twice --mutant ChangesInOneStep --claim ElectionSafety",
+    ] {
+        let (code, _, text) = crate::common::checked(check);
+        assert!(code == 12 && text.contains(" is VIOLATED "), "{check}: {text}");
+    }
+}

@@ -2,8 +2,17 @@
 
 #![cfg(unix)]
 
+use std::sync::Arc;
+
+use quorate_checker::slices;
+use quorate_checker::state_space::model::SliceModel;
+use quorate_model::explorer::{SliceWalk, stock_page};
+use quorate_spec::property::Claim;
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::joined;
-use serde_json::Value;
+use serde_json::{Value, json};
+use stateright::{Checker, Model};
 
 use crate::common::refusal;
 use crate::explore::{get, served};
@@ -92,4 +101,32 @@ fn a_recorded_run_has_no_model_for_stateright() {
     ]);
     assert_eq!(output.status.code(), Some(2));
     assert!(refusal(&["explore", "--stateright", "--export", "-"]).contains("--stateright"));
+}
+
+/// The page has other numbers than the search where a transfer expires, or a late message is kept.
+#[test]
+fn a_discovery_of_the_search_leads_to_its_state_on_the_page() {
+    for (cluster, mutation, claim) in [
+        (
+            "--voters 2 --led --reads 1 --late-messages 1",
+            Mutation::StaleAnswersConfirm,
+            Claim::ConfirmationSound,
+        ),
+        ("--led --transfers 1", Mutation::VotesForEveryone, Claim::ElectionSafety),
+    ] {
+        let slice = slices::named(&format!("{cluster} --only {claim}")).unwrap();
+        let model = SliceModel::new(slice, Guards::broken(mutation));
+        let search = model.checker().spawn_bfs().join();
+        let discovery = search.discovery(claim.name()).unwrap().encode(search.model());
+
+        let page = stock_page(Arc::new(SliceWalk::of(slice, Some(mutation)))).unwrap();
+        let mut status = json!({ "properties": vec![json!([null, null, discovery]); 8] });
+        page.complete(&mut status);
+
+        let path = status["properties"][0][2].as_str().unwrap().split('/');
+        let mut path: Vec<usize> = path.map(|number| number.parse().unwrap()).collect();
+        let last = path.pop().unwrap();
+        let outcome = page.states(&path).unwrap()[last]["outcome"].to_string();
+        assert!(outcome.contains(&format!("{claim} is false here")), "{cluster}: {outcome}");
+    }
 }

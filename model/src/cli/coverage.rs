@@ -99,7 +99,7 @@ fn show_run(features: &[Feature]) -> u8 {
         slice.name,
         narrate::steps(&model, &trace, 1)
     );
-    if let Some(route) = trace.route(&model.plain_initials(), |it| model.plain_steps(it)) {
+    if let Some(route) = trace.route(&model.numbered_initials(), |it| model.plain_steps(it)) {
         say!("\nSee it in a browser:\n{}", super::traces::command(slice.name, &route));
     }
     AS_DECLARED

@@ -24,7 +24,7 @@ use super::show::{
     Destination, ONLY_COUNTEREXAMPLES, answer, finish, introduce, is_itf, is_scenario, write,
 };
 use super::traces::ClaimRoute;
-use super::{AS_DECLARED, Usage, claim_named, input, links, mutation_named, slice_named};
+use super::{AS_DECLARED, Usage, claim_named, counted, input, links, mutation_named, slice_named};
 
 /// A page that opens at the start waits for no larger search.
 const DISRUPTION_STATES: usize = 200_000;
@@ -367,7 +367,7 @@ fn open_trace(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u
         )));
     }
 
-    say!("trace {name}: {setup}, {} steps", walk.last());
+    say!("trace {name}: {setup}, {}", counted(walk.last(), "step"));
     match run_as_in(&setup, &trace, release) {
         Ok(_) => say!("No claim is false in this trace.\n"),
         Err(failure) => say!("False at the end: {}\n", failure.found),

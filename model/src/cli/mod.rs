@@ -210,7 +210,8 @@ fn refuse(error: &clap::Error) -> ExitCode {
             ExitCode::from(AS_DECLARED)
         }
         ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            let commands = "check, list, mutants, claims, coverage, proof, explore, lab or math";
+            let commands =
+                "check, list, mutants, claims, record, coverage, proof, explore, lab or math";
             Usage(format!("a command is missing. Choose {commands}; --help explains them")).exit()
         }
         _ => Usage(format!("{}; --help says more", in_one_line(error))).exit(),

@@ -59,7 +59,7 @@ impl ActorWalk {
         let model = Actors::plain(reduced, Guards::of(mutation).as_in(release));
 
         let header = header("actors", &model.raft.slice, mutation).with_note_of(release);
-        let initial = model.init_states().remove(0);
+        let initial = model.numbered_initials().remove(0);
         Some(ActorWalk { model, reduced, header, mutation, initial })
     }
 
@@ -81,7 +81,7 @@ impl ActorWalk {
     /// # Errors
     /// How many of the numbers can be followed, if not all.
     pub fn follow(&self, route: &[usize]) -> Result<ActorTrace, usize> {
-        ActorTrace::follow(route, &self.model.init_states(), |it| self.model.next_steps(it))
+        ActorTrace::follow(route, &self.model.numbered_initials(), |it| self.model.next_steps(it))
     }
 
     /// The first of these claims that is false at the end of the run.
@@ -164,7 +164,7 @@ impl Walk for ActorWalk {
     }
 
     fn initials(&self) -> Vec<ActorState> {
-        self.model.init_states()
+        self.model.numbered_initials()
     }
 
     fn trial(&self) -> Option<Trial> {

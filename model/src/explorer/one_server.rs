@@ -3,7 +3,7 @@
 use quorate_checker::one_server::{CLAIMS, OneServerCheck, OneServerRun};
 use quorate_checker::server::clocks::Leeway;
 use quorate_checker::server::intern::Interned;
-use quorate_checker::state_space::state::{Budget, Net, State};
+use quorate_checker::state_space::state::{Budget, Net, SampledFutures, State};
 use quorate_spec::property::history::History;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::mutants::Mutation;
@@ -114,6 +114,7 @@ impl Walk for OneServerWalk {
             budget: Budget::default(),
             clocks: Leeway::default(),
             broken: self.broken(*at),
+            sampled: SampledFutures::All,
         }
     }
 

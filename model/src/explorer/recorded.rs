@@ -4,7 +4,7 @@
 use quorate_checker::server::clocks::Leeway;
 use quorate_checker::server::intern::Interned;
 use quorate_checker::state_space::render;
-use quorate_checker::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
+use quorate_checker::state_space::state::{Budget, MAX_SERVERS, Net, SampledFutures, State, link};
 use quorate_lab::simulation::{self, ClusterState, Setup, SimulationTrace, TraceError};
 use quorate_spec::NodeId;
 use quorate_testbed::rules::released::Release;
@@ -58,6 +58,7 @@ fn state(snapshot: ClusterState) -> State {
         budget: Budget { cut, ..Budget::default() },
         clocks: Leeway::default(),
         broken,
+        sampled: SampledFutures::All,
     }
 }
 

@@ -143,7 +143,8 @@ impl Regression {
     /// # Errors
     /// How the replay ends, if the claim never fails.
     pub fn violation(&self, model: &SliceModel) -> Result<Trace, Replayed> {
-        let mut traces: Vec<Trace> = model.plain_initials().into_iter().map(Trace::new).collect();
+        let mut traces: Vec<Trace> =
+            model.numbered_initials().into_iter().map(Trace::new).collect();
         let mut lines = self.steps.iter().zip(1..);
         loop {
             // Under some mutants, the claim is false before the first step.

@@ -111,7 +111,8 @@ impl SliceWalk {
     pub fn as_in(slice: Slice, mutation: Option<Mutation>, release: Option<Release>) -> SliceWalk {
         let model = SliceModel::new(slice, Guards::of(mutation).as_in(release));
         let header = header("slice", &model.slice, mutation).with_note_of(release);
-        SliceWalk { initial: model.plain_initial(), model, header, mutation }
+        let initial = model.numbered_initials().remove(0);
+        SliceWalk { initial, model, header, mutation }
     }
 
     /// The same walk from this state on.
@@ -205,7 +206,7 @@ impl Walk for SliceWalk {
     }
 
     fn initials(&self) -> Vec<State> {
-        self.model.plain_initials()
+        self.model.numbered_initials()
     }
 
     fn trial(&self) -> Option<Trial> {

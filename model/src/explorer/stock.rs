@@ -38,6 +38,11 @@ pub(super) trait Searched:
 
     fn state(&self, cluster: &State) -> Self::State;
 
+    /// Whether the page numbers this action after all real steps.
+    fn is_numbered_last(_: &Self::Action) -> bool {
+        false
+    }
+
     /// The `sometimes` properties.
     fn examples(&self) -> Vec<Property<Self>>;
 }
@@ -53,6 +58,10 @@ impl Searched for SliceModel {
 
     fn state(&self, cluster: &State) -> State {
         cluster.clone()
+    }
+
+    fn is_numbered_last(action: &Self::Action) -> bool {
+        action.is_numbered_last()
     }
 
     fn examples(&self) -> Vec<Property<Self>> {

@@ -3,6 +3,8 @@
 //! The search names a step by its number in the reduced model, and so do the links of release 4. Here each
 //! number stands for real steps to the same reduced state. The real steps that no number stands for get the
 //! numbers after these. So every run of Quorate's page has a path on this page, step by step.
+//!
+//! Links keep their meaning, because the steps and initial states that release 8 lacks come last too.
 
 use std::cmp::Reverse;
 use std::net::SocketAddr;
@@ -12,6 +14,7 @@ use quorate_checker::actors::Actors;
 use quorate_checker::search::shortest::{Trace, steps_to};
 use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::render::table;
+use quorate_checker::state_space::slice::Slice;
 use quorate_checker::state_space::state::State;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::narrate::joined;
@@ -46,6 +49,9 @@ pub trait StockPage<W>: Send + Sync {
 #[must_use]
 pub fn stock_page<W: Walk>(walk: Arc<W>) -> Option<Box<dyn StockPage<W>>> {
     let (slice, mutation) = walk.searched()?;
+    // Links depend on the stored states, and release 8 renumbers rounds only where it forgets votes.
+    let slice = Slice { renumbers: slice.forgets, ..slice };
+
     let rules = Guards::of(mutation);
     if slice.actors {
         Some(Box::new(RealRuns::new(walk, Actors::new(slice, rules))))
@@ -114,11 +120,44 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
 
     fn stored_steps(&self, from: Option<&Place<W, M>>) -> Vec<Option<M::State>> {
         let Some(Place { stored, .. }) = from else {
-            return self.search.init_states().into_iter().map(Some).collect();
+            return self.stored_initials();
         };
         let mut actions = Vec::new();
         self.search.actions(stored, &mut actions);
+        actions.retain(|action| !M::is_numbered_last(action));
         actions.into_iter().map(|action| self.search.next_state(stored, action)).collect()
+    }
+
+    /// The search's initial states, which drop messages as the walk's first initial state does.
+    fn stored_initials(&self) -> Vec<Option<M::State>> {
+        let model = &self.search.model;
+        let sampled = self.walk.cluster(&self.walk.initials()[0]).sampled;
+        let initial = model.raft().init_states();
+        initial.iter().map(|state| Some(model.state(&state.sampling(sampled)))).collect()
+    }
+
+    /// The path on this page, for a path that Stateright's search reports in its own numbers.
+    fn path_of_discovery(&self, discovery: &str) -> Option<String> {
+        let mut path = Vec::new();
+        let mut place: Option<Place<W, M>> = None;
+        for number in discovery.split('/') {
+            let number: usize = number.parse().ok()?;
+            let target = match &place {
+                None => self.search.init_states().into_iter().nth(number)?,
+                Some(Place { stored, .. }) => {
+                    let mut actions = Vec::new();
+                    self.search.actions(stored, &mut actions);
+                    self.search.next_state(stored, actions.into_iter().nth(number)?)?
+                }
+            };
+
+            let mut choices = self.choices(place.as_ref());
+            let is_target = |it: &Place<W, M>| it.stored == target;
+            let position = choices.iter().position(|it| it.as_ref().is_some_and(is_target))?;
+            place = choices.swap_remove(position);
+            path.push(position);
+        }
+        Some(joined(path, "/"))
     }
 
     fn real_steps(&self, from: Option<&Place<W, M>>) -> Vec<PathState<W>> {
@@ -234,7 +273,11 @@ impl<W: Walk, M: Searched> StockPage<W> for RealRuns<W, M> {
         let mut rows = Vec::new();
         for (at, property) in self.search.properties().iter().enumerate() {
             let step = places.iter().position(|it| self.discovers(property, &it.run));
-            let by_search = || status["properties"][at][2].as_str().map(str::to_owned);
+            let by_search = || {
+                // A discovery without a real run must not look like a pass, so it stays.
+                let discovery = status["properties"][at][2].as_str()?;
+                Some(self.path_of_discovery(discovery).unwrap_or_else(|| discovery.to_owned()))
+            };
             let found = step.map(|step| joined(&path[..=step], "/")).or_else(by_search);
 
             // Broken claims come first, then the examples, then the other claims.

@@ -160,6 +160,7 @@ fn events_of_action(action: Action, request: Option<Interned<Envelope>>) -> Vec<
         Action::Timeout(id, _) => at(id, "timeout"),
         Action::Tick(id, _) => at(id, "checks its quorum"),
         Action::Lapse(id) => at(id, LAPSE),
+        Action::TransferExpires(id) => at(id, "transfer expires"),
         Action::Advance(id) => at(id, TICK),
         Action::Campaign(id, _) => at(id, "told to campaign"),
         Action::Propose(id, _) => at(id, "command"),

@@ -7,6 +7,7 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use super::claim::widest;
 use super::proved::PROVED;
+use super::reductions::confirmed_slices;
 use super::results::ResultFile;
 use super::{ActorResults, result, slices_of};
 
@@ -43,7 +44,8 @@ A *claim* is a property that must always hold. There are three kinds of evidence
 
 - The [actor model](model/actors/README.md) runs the protocol's code in Stateright, and visits every state of a few small *scenarios*.
 - The checker runs the same protocol code. It searches {slices} small clusters with fixed bounds, the *slices*, which have {millions} million states.
-  It catches all {mutants} mutants. A *mutant* is the protocol with one rule broken on purpose. Both searches use [the same reductions](model/actors/README.md#what-is-not-checked).
+  It catches all {mutants} mutants. A *mutant* is the protocol with one rule broken on purpose.
+  Some of its [reductions](#reductions-and-limits) are guesses, which can hide a violation. The actor model shares two reductions: canonical names, and the forgetting of old times.
 - The [proof](#what-is-proved-and-what-is-checked) has no bounds, but is about the algorithm, not the code.
 
 ## The main claims
@@ -74,7 +76,13 @@ The searches also have further limits: see [the scenarios](model/actors/README.m
 fn checked(claim: Claim, results: &ResultFile) -> String {
     let (holds, _) = slices_of(claim, results);
     let (most, absent) = widest(&holds);
-    let text = format!("It {}. Widest bounds: {most}.", result(claim, results));
+    let confirmed = confirmed_slices();
+    let without_guesses = holds.iter().filter(|slice| confirmed.contains(&slice.name)).count();
+
+    let result = result(claim, results);
+    let text = format!(
+        "It {result}. It also holds without guesses in {without_guesses}. Widest bounds: {most}."
+    );
     if absent.is_empty() { text } else { format!("{text} **Not with** {absent}.") }
 }
 

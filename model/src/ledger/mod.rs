@@ -13,6 +13,7 @@ mod main_claims;
 pub mod matrix;
 mod one_server;
 pub mod proved;
+pub mod reductions;
 pub mod report;
 pub mod results;
 mod text;
@@ -47,6 +48,7 @@ pub fn page(record: &Record) -> String {
         &claims_by_topic(&record.results),
         &added_claims(),
         text::ASSUMPTIONS,
+        &reductions::section(),
         text::NOT_CLAIMED,
         &proved::section(),
         &one_server::section(),

@@ -106,31 +106,6 @@ The checks assume what [the proof assumes](spec/proof/README.md#what-you-have-to
   Each assumption has two models: an exact one with a clock for each server, and one with a single clock whose timers
   fire up to N ticks early or late. The second allows every run of the first, and more: each timer has an error of its own, so the errors
   may add up without limit (`model/checker/src/server/clocks.rs`). For example, `lease-drift-e3-d1-global` has drift, E = 3, N = 1 and the single clock.
-
-**About the reductions**, which treat several states as one
-
-- **Canonical names**: states that differ only in the names of equivalent servers are one state. This is exact.
-- **Dead messages dropped**: a message without effect is removed. Before it removes a message, the checker tries it on the receiver:
-  in its present state, after a crash, in the next term, and as a leader that has since received more replies. It keeps the message
-  if any of these trials changes anything. These are samples of the server's future, not all of it
-  (`model/checker/src/state_space/reduce/delivery.rs`).
-- **Late messages shortened**: a request that can only be refused loses its content, and all such requests between the same two
-  servers count as one. With clocks, a late request or reply also loses the entries, index and timestamp that its receiver already has
-  (`model/checker/src/state_space/reduce/late_messages.rs`). The checker first tries the whole and the shortened message on the receiver, as above.
-- **Spent votes forgotten**: a state forgets votes and leaders that can no longer matter. This is exact under the correct
-  rules. Each violation is replayed on states that forget nothing. If that fails, the search runs again without forgetting.
-- **Writes at once**: once a run has used up the slice's crashes, every write is durable at once. This is a restriction. The slices
-  with crashes cover what happens before a write is reported.
-- **Times forgotten**: a state forgets times that can no longer matter (`model/checker/src/state_space/reduce/old_times.rs`).
-- **What is compared**: `model/tests/reductions.rs` compares the verdicts of small slices with and without the first
-  four reductions, for each claim but Refines and each mutant. `.ci/long` runs it. Its slices have no clocks and no reads.
-  *Writes at once* may hide a violation, so the test shows only that it invents none. *Times forgotten* is compared for
-  LeaseExclusive and LinearizableRead without mutants (`model/tests/clocks.rs`), and on two servers under three mutants
-  (`model/tests/actors.rs`).
-- **Hash collisions**: two states with the same 96-bit fingerprint count as one, and the second is not visited. If
-  fingerprints are like random numbers, n states have about n²/2⁹⁷ collisions: less than 10⁻¹¹ for a billion states.
-  Stateright's fingerprints have 64 bits. It searches the same slices, and must find the same number of states. Each
-  recorded result has its own estimate.
 ";
 
 /// The head of the table of added claims.

@@ -6,8 +6,9 @@ use std::thread;
 
 use quorate_checker::search::check::check_with;
 use quorate_checker::search::resources::{Exchange, Resources, SearchError};
-use quorate_checker::slices;
+use quorate_checker::slices::custom::ClusterSettings;
 use quorate_checker::state_space::slice::Slice;
+use quorate_checker::{ClusterCheck, slices};
 use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
@@ -103,4 +104,15 @@ fn workers_refuse_another_slice_and_all_learn_of_a_failure() {
         let expected = SearchError::Worker(format!("worker 2: {}", SearchError::Memory(1)));
         assert_eq!([&runs[0].error, &runs[1].error], [&Some(expected); 2]);
     }
+}
+
+#[test]
+fn only_the_first_worker_searches_again_without_guesses() {
+    let settings = ClusterSettings::parse("--voters 2 --led --lease --late-messages 1").unwrap();
+    let cluster = ClusterCheck::of(settings, Some(Mutation::TruncatesAlways));
+    let outcomes = team(2, |_, resources| cluster.clone().resources(resources).run().unwrap());
+
+    assert!(outcomes[0].violation().is_some(), "{}", outcomes[0]);
+    assert!(outcomes[1].reduction_may_hide_violation(), "{}", outcomes[1]);
+    assert!(outcomes[1].to_string().contains("Only worker 0"), "{}", outcomes[1]);
 }

@@ -15,7 +15,7 @@ use crate::server::clocks::Leeway;
 use crate::server::intern::Interned;
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::{self, Slice};
-use crate::state_space::state::{Budget, Net, State};
+use crate::state_space::state::{Budget, Net, SampledFutures, State};
 
 /// What no actor can see. Stateright keeps it as the history of a run.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -28,12 +28,14 @@ pub struct Unseen {
     pub clocks: Leeway,
     /// The claims that a step has broken.
     pub broken: ClaimSet,
+    /// See [`State::sampled`].
+    sampled: SampledFutures,
 }
 
 impl Unseen {
     fn of(state: &State) -> Unseen {
-        let State { history, budget, clocks, broken, .. } = *state;
-        Unseen { history, budget, clocks, broken }
+        let State { history, budget, clocks, broken, sampled, .. } = *state;
+        Unseen { history, budget, clocks, broken, sampled }
     }
 }
 
@@ -81,7 +83,14 @@ impl Actors {
     /// As [`Actors::new`].
     #[must_use]
     pub fn plain(slice: Slice, guards: Guards) -> Actors {
-        Actors::new(Slice { symmetric: false, forgets: false, ..slice }, guards)
+        Actors::new(Slice { symmetric: false, forgets: false, renumbers: false, ..slice }, guards)
+    }
+
+    /// The initial states, in the order of a run's first number.
+    #[must_use]
+    pub fn numbered_initials(&self) -> Vec<ActorState> {
+        let initial = self.raft.with_released_copies(self.raft.init_states());
+        initial.iter().map(|state| self.state(state)).collect()
     }
 
     /// Converts a state of the actor model into a state of the direct model.
@@ -96,9 +105,9 @@ impl Actors {
         net.sort_unstable();
         net.dedup();
 
-        let Unseen { history, budget, clocks, broken } = state.history;
+        let Unseen { history, budget, clocks, broken, sampled } = state.history;
         let servers = state.actor_states.iter().map(|member| member.server).collect();
-        State { servers, net, history, budget, clocks, broken }
+        State { servers, net, history, budget, clocks, broken, sampled }
     }
 
     /// Converts a state of the direct model into a state of the actor model.
@@ -188,7 +197,7 @@ impl Model for Actors {
             }
         }
 
-        // `state_space::reduce` says why this loses no violation. With actors, it is guarded by
+        // `state_space::reduce` explains the reductions. With actors, they are guarded by
         // `the_reductions_of_the_actor_model_are_exact` and `canonical_names_are_exact_in_the_actor_model`
         // in `model/tests/actors.rs`.
         let next = self.with(next, &self.raft.reduced(cluster));

@@ -26,6 +26,9 @@ pub(super) struct SearchLimits {
     pub(super) steps: Option<usize>,
     pub(super) threads: Option<usize>,
     pub(super) report: Option<Report>,
+    /// Whether several processes share the check, and this is not the first one.
+    pub(super) is_further_worker: bool,
+    is_without_guesses: bool,
 }
 
 /// The limits of a running check. Only the thread that started the check asks them.
@@ -40,6 +43,18 @@ pub(super) struct LimitWatch<'a> {
 }
 
 impl SearchLimits {
+    /// The same limits for a search in this process alone, and without a checkpoint.
+    pub(super) fn alone(&self) -> SearchLimits {
+        let resources = Resources { memory: self.resources.memory, ..Resources::default() };
+        SearchLimits { resources, ..self.clone() }
+    }
+
+    /// The limits of the search without guesses, which has at most so many states.
+    pub(super) fn without_guesses(&self, most: usize) -> SearchLimits {
+        let states = self.states.map_or(most, |states| states.min(most));
+        SearchLimits { states: Some(states), is_without_guesses: true, ..self.alone() }
+    }
+
     pub(super) fn watch(&self, start: Instant) -> LimitWatch<'_> {
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         LimitWatch {
@@ -48,7 +63,7 @@ impl SearchLimits {
             threads: self.threads.unwrap_or_else(cores),
             reached: Cell::new(None),
             memory: self.resources.memory_limit(),
-            reported: Cell::new(start),
+            reported: Cell::new(Instant::now()),
         }
     }
 }
@@ -59,8 +74,9 @@ impl LimitWatch<'_> {
         let pause = if self.limits.report.is_some() { REPORT_INTERVAL } else { LOG_INTERVAL };
         if self.reported.get().elapsed() >= pause {
             self.reported.set(Instant::now());
+            let progress = progress.without_guesses(self.limits.is_without_guesses);
             match &self.limits.report {
-                Some(report) => report(progress),
+                Some(report) => report(&progress),
                 // `cargo test` would hold back the output of `eprintln!` until the check has ended.
                 None => drop(writeln!(stderr(), "{progress}")),
             }

@@ -6,6 +6,7 @@ mod actors;
 mod advice;
 mod answers;
 pub mod disruption;
+mod doubt;
 mod events;
 mod exhaustive;
 mod invariant;
@@ -195,7 +196,9 @@ impl ClusterCheck {
         self
     }
 
-    /// Visits every state within the limits, and stops at the shortest run to a violation.
+    /// Visits every state within the limits, and stops at the shortest run to a violation. After a
+    /// pass, it searches again without the reductions that guess: see
+    /// [`CheckOutcome::reduction_may_hide_violation`].
     ///
     /// # Errors
     /// If a setting is wrong.
@@ -247,13 +250,19 @@ impl ClusterCheck {
                 "actors do not check NonDisruption: call `run` instead",
             ));
         }
-        Ok(ClusterActors::new(check.prepare()?))
+
+        // No search without guesses can follow Stateright's, so a user's code sees the real rounds of reads.
+        let mut prepared = check.prepare()?;
+        prepared.slice.renumbers = !prepared.has_own_code();
+        Ok(ClusterActors::new(prepared))
     }
 
     /// Sets the memory, the checkpoint and the workers. A checkpoint cannot tell one closure from
     /// another, so this is not for checks with a user's invariants or rules.
     #[doc(hidden)]
     pub fn resources(mut self, resources: Resources) -> ClusterCheck {
+        let worker = resources.workers.as_ref().map_or(0, |workers| workers.position().0);
+        self.limits.is_further_worker = worker > 0;
         self.limits.resources = resources;
         self
     }

@@ -11,6 +11,7 @@ use quorate_testbed::rules::quorums::QuorumSizes;
 use quorate_testbed::server::narrate::joined;
 use serde::Serialize;
 
+use super::doubt::Doubt;
 use super::events::{Asked, EVENTS, RunEvent, in_words};
 use super::outcome::Ending;
 use super::remedy::FinishedCheck;
@@ -48,6 +49,8 @@ pub struct Review {
     pub notes: Vec<String>,
     /// What the bounds rule out.
     pub limits: Vec<Restriction>,
+    /// Whether the result rests on a guess, which no search without guesses has confirmed.
+    pub reduction_may_hide_violation: bool,
 }
 
 impl Review {
@@ -91,7 +94,12 @@ impl Review {
             let ending = if is_whole { Ending::Exhausted } else { Ending::Limit("time") };
             let check =
                 FinishedCheck { settings: &settings, slice: &run.slice, guards: &guards, ending };
-            return Some(Review::of_cluster(&check, run.unique));
+
+            let mut review = Review::of_cluster(&check, run.unique);
+            if is_whole && run.slice.guesses() {
+                review.add_doubt(Doubt::Stateright);
+            }
+            return Some(review);
         }
 
         let seen: Vec<_> = checked.iter().map(|run| (&run.slice, &run.coverage)).collect();
@@ -144,6 +152,7 @@ impl Review {
             at_stake: at_stake.into_iter().map(Claim::name).collect(),
             not_at_stake: others.into_iter().map(Claim::name).collect(),
             limits: Restriction::common_to(seen.iter().map(|(slice, _)| *slice)),
+            reduction_may_hide_violation: seen.iter().any(|(slice, _)| slice.guesses()),
             ..Review::default()
         }
     }

@@ -49,7 +49,7 @@ impl SavedRun {
         let guards = recording.map_or_else(|| check.guards.clone(), Guards::own);
         let model = SliceModel::new(check.slice, guards);
 
-        let start = model.plain_initials().iter().position(|state| *state == trace.initial);
+        let start = model.numbered_initials().iter().position(|state| *state == trace.initial);
         let mut steps = Vec::new();
         let mut before = &trace.initial;
         for (action, after) in &trace.steps {
@@ -98,7 +98,7 @@ impl SavedRun {
 
         let impossible =
             |step: usize| format!("step {step} of this run is not possible: run its test again");
-        let initial = model.plain_initials().into_iter().nth(self.start);
+        let initial = model.numbered_initials().into_iter().nth(self.start);
         let mut trace = Trace::new(initial.ok_or_else(|| impossible(0))?);
         for ((said, nth), number) in self.steps.iter().zip(1..) {
             let step = steps_named(&model, trace.end(), said).nth(*nth);

@@ -41,7 +41,7 @@ impl FoundViolation {
             }
         };
 
-        let route = trace.route(&model.plain_initials(), |it| model.plain_steps(it));
+        let route = trace.route(&model.numbered_initials(), |it| model.plain_steps(it));
         let route = route.expect("a trace consists of the model's steps");
         let invariant = if claim.is_none() { Some(name.clone()) } else { None };
         let saved = SavedRun::of(check, &trace, invariant);

@@ -15,12 +15,12 @@ use crate::search::check::{CheckOptions, TRACE_LIMIT};
 use crate::search::exhaust::{StaterightRun, search};
 use crate::search::resources::Resources;
 use crate::search::result::{ClaimViolation, SliceResult, Verdict};
-use crate::search::shortest::{Trace, steps_to};
+use crate::search::shortest::{Trace, trace_along};
 use crate::server::intern::Interned;
 use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
-use crate::state_space::state::State;
+use crate::state_space::state::{SampledFutures, State};
 
 /// Lets Stateright search the actor model of the slice to its end, or to the first false claim.
 pub(crate) fn exhaust(
@@ -74,8 +74,9 @@ fn violations(raft: &SliceModel, met: &Path<ActorState, ActorAction>) -> Vec<Cla
     let path = found.unwrap_or_else(states);
 
     let way = in_plain_states(&model, &reduced, &path);
-    let route =
-        way.as_ref().and_then(|way| way.route(&model.init_states(), |it| model.next_steps(it)));
+    let route = way
+        .as_ref()
+        .and_then(|way| way.route(&model.numbered_initials(), |it| model.next_steps(it)));
 
     let violation = |claim| {
         let trace = way.as_ref().map(|way| way.trace(&model));
@@ -105,7 +106,13 @@ pub fn shortest_to(
 ) -> Option<ActorTrace> {
     // A broken rule can use what reduced states have forgotten. Then the first path is no real run.
     for forgets in [true, false] {
-        let slice = Slice { symmetric: true, reduced: true, forgets, ..model.raft.slice };
+        let slice = Slice {
+            symmetric: true,
+            reduced: true,
+            forgets,
+            renumbers: forgets,
+            ..model.raft.slice
+        };
         let reduced = Actors::new(slice, model.raft.silent.protocol.rules.clone());
         let path = shortest_path(&reduced, &|state| is_goal(&reduced, state), limit)?;
         let way = in_plain_states(model, &reduced, &path);
@@ -118,14 +125,10 @@ pub fn shortest_to(
 
 /// The run of `model` that passes through these states of `reduced`, if there is one.
 fn in_plain_states(model: &Actors, reduced: &Actors, path: &[State]) -> Option<ActorTrace> {
-    let stored = |state: &ActorState| reduced.raft.reduced(model.cluster(state));
-    let mut way =
-        ActorTrace::new(model.init_states().into_iter().find(|it| stored(it) == path[0])?);
-
-    for target in &path[1..] {
-        way.steps.extend(steps_to(way.end(), target, |it| model.next_steps(it), stored, |_| true)?);
-    }
-    Some(way)
+    let stored = |state: &ActorState| {
+        reduced.raft.reduced(model.cluster(state).sampling(SampledFutures::All))
+    };
+    trace_along(path, model.numbered_initials(), |it| model.next_steps(it), stored, |_| true)
 }
 
 /// The shortest path of a breadth-first search, which keeps the states in the direct model's form.

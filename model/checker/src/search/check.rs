@@ -70,9 +70,14 @@ pub fn check_with(
 ) -> SliceResult {
     let start = Instant::now();
     let mut checked = run(slice, guards.clone(), watch, resources, start);
-    if slice.forgets && checked.violations.iter().any(|violation| violation.trace.is_none()) {
-        // A broken rule can use what the states have forgotten. Then the path is no real run.
-        checked = run(slice.remembering(), guards, watch, &resources.without_checkpoint(), start);
+
+    // A broken rule can use what the states have forgotten. Then the path is no real run.
+    while checked.violations.iter().any(|violation| violation.trace.is_none())
+        && let Some(slice) = checked.slice.remembering()
+    {
+        // Stateright searches depth-first, and would get lost in endless rounds of reads.
+        let watch = CheckOptions { stateright: watch.stateright && slice.renumbers, ..*watch };
+        checked = run(slice, guards.clone(), &watch, &resources.without_checkpoint(), start);
     }
 
     let earlier = checked.continued.map_or(0.0, |(_, seconds)| seconds);

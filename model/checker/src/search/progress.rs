@@ -16,12 +16,20 @@ pub struct SearchProgress {
     depth: Option<usize>,
     growth: Option<f64>,
     runs: Option<u64>,
+    is_without_guesses: bool,
 }
 
 impl SearchProgress {
     pub(crate) fn of_states(states: usize, start: Instant) -> SearchProgress {
         let seconds = start.elapsed().as_secs_f64();
-        SearchProgress { states: states as u64, seconds, depth: None, growth: None, runs: None }
+        SearchProgress {
+            states: states as u64,
+            seconds,
+            depth: None,
+            growth: None,
+            runs: None,
+            is_without_guesses: false,
+        }
     }
 
     pub(crate) fn of_search(now: &SearchResult, start: Instant) -> SearchProgress {
@@ -34,7 +42,12 @@ impl SearchProgress {
         SearchProgress { runs: Some(runs), ..SearchProgress::of_states(states, start) }
     }
 
-    /// The number of states so far.
+    /// Marks the progress of the search that repeats a pass without guesses.
+    pub(crate) fn without_guesses(self, is_without_guesses: bool) -> SearchProgress {
+        SearchProgress { is_without_guesses, ..self }
+    }
+
+    /// The number of states so far. Each search of a check counts from 0.
     #[must_use]
     pub fn states(&self) -> u64 {
         self.states
@@ -51,6 +64,7 @@ impl fmt::Display for SearchProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rate = (self.states as f64 / self.seconds.max(0.001)) as u64;
         let parts = [
+            self.is_without_guesses.then(|| "again without guesses".to_owned()),
             self.runs.map(|runs| counted(grouped(runs), "run")),
             self.depth.map(|depth| format!("depth {depth}")),
             Some(format!("{} states", grouped(self.states))),

@@ -79,7 +79,7 @@ impl ClaimViolation {
         let steps = trace.as_ref().map_or(path.len() - 1, |trace| trace.steps.len());
         let route = trace
             .as_ref()
-            .and_then(|trace| trace.route(&model.plain_initials(), |it| model.plain_steps(it)));
+            .and_then(|trace| trace.route(&model.numbered_initials(), |it| model.plain_steps(it)));
         ClaimViolation { claim, steps, shortest, trace, route }
     }
 }

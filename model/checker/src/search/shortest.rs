@@ -11,7 +11,7 @@ use quorate_spec::property::{Claim, ClaimSet};
 use crate::search::breadth_first::{Search, SearchResult};
 use crate::state_space::action::Action;
 use crate::state_space::model::SliceModel;
-use crate::state_space::state::State;
+use crate::state_space::state::{SampledFutures, State};
 
 /// A readable trace: the initial state, then each action with the state after it. Server names stay
 /// the same throughout.
@@ -51,19 +51,32 @@ impl<A: Clone, S: Clone> Trace<A, S> {
 /// `None` if the path is not possible in the model.
 #[must_use]
 pub fn plain_trace(model: &SliceModel, path: &[State]) -> Option<Trace> {
-    let (first, rest) = path.split_first()?;
-    let stored = |state: &State| model.stored(state.clone());
-    let mut trace = Trace::new(model.plain_initials().into_iter().find(|it| stored(it) == *first)?);
-
+    let stored = |state: &State| model.stored(state.sampling(SampledFutures::All));
     let is_tick = |action: &Action| {
         let ticks = matches!(action, Action::Advance(_) | Action::AdvanceAll | Action::Lapse(_));
         ticks && model.slice.clocks.is_some()
     };
-    for target in rest {
-        let steps = steps_to(trace.end(), target, |it| model.plain_steps(it), stored, is_tick)?;
-        trace.steps.extend(steps);
-    }
-    Some(trace)
+    trace_along(path, model.numbered_initials(), |it| model.plain_steps(it), stored, is_tick)
+}
+
+/// The trace whose states are stored as those of the path, from the first initial state that has one.
+pub(crate) fn trace_along<A: Clone, S: Clone + PartialEq>(
+    path: &[State],
+    initial: Vec<S>,
+    steps: impl Fn(&S) -> Vec<(A, S)>,
+    stored: impl Fn(&S) -> State,
+    is_tick: impl Fn(&A) -> bool,
+) -> Option<Trace<A, S>> {
+    let (first, rest) = path.split_first()?;
+    let mut starts = initial.into_iter().filter(|state| stored(state) == *first);
+
+    starts.find_map(|start| {
+        let mut trace = Trace::new(start);
+        for target in rest {
+            trace.steps.extend(steps_to(trace.end(), target, &steps, &stored, &is_tick)?);
+        }
+        Some(trace)
+    })
 }
 
 /// The steps from a state to one that is stored as `target`. Where times no longer matter, stored
@@ -113,10 +126,13 @@ pub fn shortest_of(
     let path = found.violations.iter().map(|(_, path)| path).min_by_key(|path| path.len());
     let trace = path.and_then(|path| plain_trace(model, path));
 
-    if path.is_some() && trace.is_none() && model.slice.forgets {
+    if path.is_some()
+        && trace.is_none()
+        && let Some(slice) = model.slice.remembering()
+    {
         // A broken rule can use what the states have forgotten. Then the path is no real run.
         let rules = model.silent.protocol.rules.clone();
-        return shortest_of(&SliceModel::new(model.slice.remembering(), rules), wanted, limit);
+        return shortest_of(&SliceModel::new(slice, rules), wanted, limit);
     }
     (found, trace)
 }

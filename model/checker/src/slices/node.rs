@@ -138,6 +138,15 @@ fn three_servers() -> Vec<Slice> {
             ..NODE
         },
         Slice {
+            name: "node-shrink-twice",
+            about: "three voters become two and then one, with a restart, while the leader cannot reach n2",
+            changes: const { &[to(&[0, 1]), to(&[0])] },
+            crashes: 1,
+            pending: 0,
+            cuts: &[(0, 2), (2, 0)],
+            ..NODE
+        },
+        Slice {
             name: "node-grow",
             about: "two voters become three, and an election",
             joiners: 1,
@@ -191,6 +200,17 @@ fn two_servers() -> Vec<Slice> {
             about: "two commands, a crash and a late message among two voters",
             commands: 2,
             crashes: 1,
+            network: LATE,
+            node: Some(NodeSettings { max_uncommitted: 2, ..SETTINGS }),
+            ..two
+        },
+        Slice {
+            name: "node-two-writing",
+            about: "a follower that is still writing gets a second command or a late message, with a crash",
+            max_term: 1,
+            commands: 2,
+            crashes: 1,
+            pending: 2,
             network: LATE,
             node: Some(NodeSettings { max_uncommitted: 2, ..SETTINGS }),
             ..two
@@ -262,6 +282,15 @@ fn leases() -> Vec<Slice> {
             name: "node-lease-crash",
             about: "a lease, a crash between any two effects, and the election of the next leader",
             crashes: 1,
+            ..LEASE
+        },
+        Slice {
+            name: "node-lease-writing",
+            about: "a follower that is still writing a command renews the lease, with a crash",
+            servers: 2,
+            commands: 1,
+            crashes: 1,
+            pending: 2,
             ..LEASE
         },
         Slice {

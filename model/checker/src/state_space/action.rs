@@ -104,6 +104,8 @@ pub enum Action {
     /// The server's promise not to vote ends. In a timed slice, all of the server's timers end that
     /// may end by now.
     Lapse(NodeId),
+    /// The deadline of the leader's transfer passes. The leader notices that at its next `Tick`.
+    TransferExpires(NodeId),
     /// The server's clock advances by a tick.
     Advance(NodeId),
     /// Every server's clock advances by a tick.
@@ -148,7 +150,7 @@ impl Action {
     pub fn kind(&self) -> usize {
         match self {
             Action::Timeout(..) => 0,
-            Action::Lapse(_) => 1,
+            Action::Lapse(_) | Action::TransferExpires(_) => 1,
             Action::Campaign(..) => 2,
             Action::Propose(..) => 3,
             Action::Report(..) => 4,
@@ -212,6 +214,7 @@ impl Action {
             | Action::Deliver(_, fates)
             | Action::Exchange(_, _, _, fates) => Some(fates),
             Action::Lapse(_)
+            | Action::TransferExpires(_)
             | Action::Advance(_)
             | Action::AdvanceAll
             | Action::Crash(..)
@@ -232,6 +235,7 @@ impl fmt::Display for Action {
             Action::Timeout(id, _) => write!(f, "n{id}'s election timeout passes"),
             Action::Tick(id, _) => write!(f, "n{id} checks whether it has heard from a quorum"),
             Action::Lapse(id) => write!(f, "n{id}'s promise ends"),
+            Action::TransferExpires(id) => write!(f, "the time for n{id}'s transfer runs out"),
             Action::Advance(id) => write!(f, "n{id}'s clock advances"),
             Action::AdvanceAll => f.write_str("a tick passes"),
             Action::Campaign(id, _) => write!(f, "an operator asks n{id} to campaign"),

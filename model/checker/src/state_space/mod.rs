@@ -27,6 +27,7 @@ pub mod slice;
 pub mod slots;
 pub mod stakes;
 pub mod state;
+mod step_numbers;
 pub mod stepper;
 pub mod table;
 pub mod verdicts;

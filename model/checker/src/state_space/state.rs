@@ -43,6 +43,17 @@ pub struct State {
     pub clocks: Leeway,
     /// The claims that the run has broken so far.
     pub broken: ClaimSet,
+    /// The futures on which a message is tried before it is dropped. No step changes this.
+    pub sampled: SampledFutures,
+}
+
+/// Which futures of a server `reduce::delivery` samples.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum SampledFutures {
+    /// All that it knows. Every search uses these.
+    All,
+    /// All but the elected leader of the server's term. Only traces use these: see `step_numbers`.
+    OfRelease8,
 }
 
 /// How many events of each kind may still happen, and which links are cut.
@@ -103,6 +114,12 @@ impl Budget {
 }
 
 impl State {
+    /// The same state in a run that samples these futures.
+    #[must_use]
+    pub fn sampling(&self, sampled: SampledFutures) -> State {
+        State { sampled, ..self.clone() }
+    }
+
     /// Sorts the messages under way and removes duplicates, after some of them were changed.
     pub(crate) fn sort_net(&mut self) {
         self.net.sort_unstable();

@@ -7,6 +7,7 @@ use quorate_spec::{Configuration, Duration, NodeId, Params};
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::rules::released::Release;
+use quorate_testbed::server::narrate::counted;
 
 use super::clock::Drift;
 use super::cluster::{PARAMS, SimulatedCluster};
@@ -216,7 +217,7 @@ impl fmt::Display for Setup {
 
 /// A run in which something was false.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("after {steps} steps: {found}")]
+#[error("after {}: {found}", counted(.steps, "step"))]
 pub struct FailedRun {
     /// The findings that ended the run.
     pub found: Findings,

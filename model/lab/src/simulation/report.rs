@@ -1,5 +1,7 @@
 //! Describes a failing run for the output of a test.
 
+use quorate_testbed::server::narrate::counted;
+
 use super::{ClusterState, Setup, SimulationTrace, replay, run};
 
 /// How many of the last sentences [`tell`] includes.
@@ -28,9 +30,9 @@ pub fn tell(
     };
 
     format!(
-        "{found}\n\n{setup}, {} steps, the last {LAST} sentences:\n\n{story}\n\
+        "{found}\n\n{setup}, {}, the last {LAST} sentences:\n\n{story}\n\
          To replay it, save the following as tests/traces/<name>.trace and run\n\
          `cargo test -p quorate-tests --test repository traces -- --nocapture`:\n\n{file}",
-        trace.0.len(),
+        counted(trace.0.len(), "step"),
     )
 }

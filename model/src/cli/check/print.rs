@@ -147,6 +147,9 @@ fn conclude_catalogue(plan: &Plan, results: &Results, arguments: &Arguments) -> 
     if !slices.is_empty() {
         code = code.max(conclude(slices, plan.mutation, results.took));
     }
+    if results.review.is_some() && slices.iter().any(|run| !run.slice.is_custom()) {
+        say!("A reduction may hide a violation in a slice: see CLAIMS.md#reductions-and-limits");
+    }
     if !plan.is_whole
         && let Some(review) = &results.review
     {

@@ -162,8 +162,8 @@ impl ClusterArguments {
 
     /// Refuses the options that Stateright's search would ignore.
     pub(super) fn validate_for_stateright(&self) -> Result<(), Usage> {
-        let why = "Stateright's search has only a time limit: leave out --simulate, --max-states, \
-                   --max-steps and --memory-limit, or search without --actors and --stateright";
+        let why = "Stateright's search has only --time-limit and --memory: leave out --simulate, \
+                   --max-states, --max-steps and --memory-limit, or search without --actors and --stateright";
         if self.has_limits() { Err(Usage(why.to_owned())) } else { Ok(()) }
     }
 

@@ -1,12 +1,8 @@
 //! Removes information from a leader's late messages, and from their replies, that the receiver no
 //! longer needs. This merges states of timed slices.
 //!
-//! **Why no violation is lost.** The message stays under way, and lacks only what its receiver knows or
+//! **This is a guess.** The message stays under way, and lacks only what its receiver knows or
 //! ignores. As for `dead_messages`, `delivery` first tries both forms on samples of the receiver's future.
-//!
-//! **Tests.** `the_reductions_of_the_actor_model_are_exact` in `model/tests/actors.rs` reaches the same
-//! servers and verdicts with and without this reduction, for two servers and three mutants. No test
-//! compares it for every mutant. The comparison in `model/tests/clocks.rs` has no late messages.
 
 use quorate_spec::{AppendOutcome, Body, EntryId, Envelope, Index, Kind, Node, NodeId};
 use quorate_testbed::server::Server;

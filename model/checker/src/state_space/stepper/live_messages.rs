@@ -9,6 +9,7 @@ use super::parts::{NumberedState, Parts};
 use crate::state_space::reduce::dead_messages::{KeptMessage, MessageReduction};
 use crate::state_space::reduce::watched::Watched;
 use crate::state_space::slots::{Slots, hash_of};
+use crate::state_space::state::SampledFutures;
 
 /// With its key, a row fills half of a cache line.
 const ROW: usize = 20;
@@ -164,7 +165,13 @@ impl LiveMessages {
         let sender = Watched::from(*parts.servers.value(both.sender));
         let receiver = Watched::from(*parts.servers.value(key.receiver));
         let envelope = *parts.messages.value(message);
-        let reduction = parts.model.reduce_message(envelope, &sender, &receiver, key.crashes_left);
+        let reduction = parts.model.reduce_message(
+            envelope,
+            &sender,
+            &receiver,
+            key.crashes_left,
+            SampledFutures::All,
+        );
         let answer = self.encode(parts, message, reduction);
 
         let store = |rows: &mut Rows, key, answer| {

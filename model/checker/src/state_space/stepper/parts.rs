@@ -19,7 +19,7 @@ use crate::server::intern::{Interned, content_hash};
 use crate::server::{Reaction, with_sorted_gate};
 use crate::state_space::model::SliceModel;
 use crate::state_space::reduce::symmetry::keys_of_message;
-use crate::state_space::state::{Budget, MAX_SERVERS, Net, State, link};
+use crate::state_space::state::{Budget, MAX_SERVERS, Net, SampledFutures, State, link};
 use crate::state_space::verdicts::cut_fingerprint;
 use crate::state_space::witnessed::note_witness_in_messages;
 
@@ -331,6 +331,7 @@ impl<'a> Parts<'a> {
             budget: *self.budgets.value(numbers.budget),
             clocks: numbers.clocks,
             broken: numbers.broken,
+            sampled: SampledFutures::All,
         }
     }
 

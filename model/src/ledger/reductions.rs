@@ -1,0 +1,59 @@
+//! Writes the list of reductions and limits in `CLAIMS.md`.
+
+use quorate_checker::slices;
+use quorate_testbed::server::narrate::grouped;
+
+/// `.ci/long reductions` stops a slice without guesses at the first depth with more states than these.
+pub const MOST_STATES: usize = 1_000_000;
+
+/// The regular slices that have their verdict without guesses too. `.ci/long reductions` checks this list.
+#[must_use]
+pub fn confirmed_slices() -> Vec<&'static str> {
+    include_str!("../../without-guesses.txt").lines().collect()
+}
+
+pub(super) fn section() -> String {
+    let most = grouped(MOST_STATES as u64);
+    let confirmed = confirmed_slices().len();
+    let all = slices::regular().len();
+    format!(
+        "
+## Reductions and limits
+
+A *reduction* treats several states as one. An **exact** one loses no run, if the code obeys the law that its guard tests.
+A **guess** assumes what no server will use again, so a bug that does use it can pass. A **restriction** leaves runs out.
+*Without guesses* means with `--no-drop-dead-messages --no-forget-votes`. [Your own cluster](docs/check/results.md#the-search-without-guesses) is searched again in that way, but a named slice is not.
+
+Three guards cover several rows. `.ci/long reductions` runs the last two.
+
+- [**Runs**](model/checker/tests/plain_runs/main.rs): the search must have visited each state of random runs that forget nothing. This covers the smaller slices without actors, under the sound rules and without drift.
+- [**Mutants**](model/tests/without_guesses.rs): every mutant runs in eight small clusters, with and without guesses. The guesses do hide a few violations, which the test lists. [Further tests](model/tests/reductions.rs) compare each claim in small slices.
+- **Slices**: each of the {all} slices is searched without guesses, up to the first depth with over {most} states. No verdict changes, and [{confirmed} searches](model/without-guesses.txt) end.
+
+{TABLE}"
+    )
+}
+
+const TABLE: &str = "\
+| the checker | kind | guard |
+|---|---|---|
+| **Dead messages dropped.** It removes a message that changes nothing in [samples of its receiver's future](model/checker/src/state_space/reduce/delivery.rs) | guess, off with `--no-drop-dead-messages` | runs, mutants, slices |
+| **Late messages shortened.** After the same trials, a message loses what its receiver knows or would refuse | guess, off with the same flag | runs, mutants, slices |
+| **Spent votes forgotten.** It [forgets](model/checker/src/state_space/reduce/unused.rs) who got a counted vote, and who led the terms that every disk has passed | guess, off with `--no-forget-votes` | runs, mutants, slices |
+| **Times forgotten.** It [forgets](model/checker/src/state_space/reduce/old_times.rs) times that no rival leader can depend on. A lease of the last term never ends | guess, off with the same flag | runs, mutants, slices |
+| **Old timestamps forgotten.** A request that is [a tick older than a lease](model/checker/src/server/clocks.rs) loses its age, and the leader forgets its answer | guess, **always on** | runs; your own `lease_start` and `lease_end` are tried on such timestamps |
+| **Canonical names.** States that differ only in the names of equivalent servers are one | exact | runs; [a law](spec/tests/commuting_laws.rs); [every mutant](model/tests/reductions.rs) |
+| **Relative times.** Each step [moves the clock's origin](model/checker/src/server/operation.rs), and forgets how long ago a timer ended | exact | runs; a law |
+| **Writes and rounds of reads renumbered** | exact, unless the code counts a round of an earlier term | runs; a law for each |
+| **Rounds of pre-votes renamed.** All past rounds have one name | exact | runs |
+| **Requests always due.** So is the election timer, where it may fire at any moment | exact, and adds runs | runs; [each age of a request is tried](model/checker/src/server/duties.rs) |
+| **Equal outcomes listed once.** It [skips](model/checker/src/state_space/fates.rs) a loss whose result another loss has | exact | runs; [tests of losses](model/tests/losses.rs) |
+| **Steps and verdicts cached** | exact | [comparison with fresh results](model/tests/tables.rs) |
+| **Fingerprints.** Two states with the same hash of 96 bits are one. Stateright's hash has 64 | exact but for chance: under 10⁻¹¹ in a billion states | Stateright must count the same states |
+| **Equal messages count once**, both under way and while they wait for one write | restriction, except with ASYNC | runs |
+| **Answers are not late.** With PULL-K, a message that a reply causes arrives at once or never, unless that reply was late | restriction | runs; slices with ASYNC |
+| **Requests leave at once.** With ASYNC, a server sends each due request after each step | restriction | runs; slices with PULL-K |
+| **Writes at once.** After the slice's last crash, every write is durable at once | restriction, off with `--no-instant-writes` | the steps before that crash |
+| **A busy server waits.** At its limit of pending writes, a server takes no request, late message or timeout. Most slices that lose writes allow one such write | restriction, widened by `--pending-writes` | `node-two-writing` and `node-lease-writing` allow two |
+| **A leader's timers end together.** Without clocks, a whole election timeout passes for a leader, or no time | restriction | runs; slices with clocks |
+";

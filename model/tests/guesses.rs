@@ -1,0 +1,186 @@
+//! A user's cluster passes without a doubt only if a search without guesses has confirmed the pass.
+
+use quorate_checker::{ClusterCheck, ModelState};
+use quorate_spec::property::Claim;
+use quorate_spec::{Instant, Rules};
+
+use crate::common::checked;
+use crate::old_rules::{explored, reopened, states};
+
+const TWO: &str = "--voters 2 --led";
+const DOUBT: &str = "reduction_may_hide_violation";
+const UNLESS: &str = "unless a reduction hides one";
+
+/// A cluster in which `drop-dead-messages` hides the violation.
+const HIDDEN: &str = "--voters 2 --led --lease --late-messages 1 --mutant TruncatesAlways";
+
+/// Asserts the violation, and that its printed command and its export replay it. Returns the printed text.
+fn assert_violated(cluster: &str, claim: &str, steps: usize) -> String {
+    let (code, report, text) = checked(cluster);
+    assert_eq!(code, 12, "{text}");
+    assert!(
+        report["cluster"]["violated"] == claim && report["cluster"]["steps"] == steps,
+        "{text}"
+    );
+
+    let (_, command) = text.rsplit_once(" explore ").unwrap();
+    let (export, replay) = explored(&Vec::from_iter(command.split(' ')));
+    assert!(replay.contains(&format!("After step {steps}, {claim} is false")), "{replay}");
+    assert_eq!(states(&reopened(&export).0), states(&export));
+    text
+}
+
+/// A reply of an earlier term changes no candidate. It can change the leader that the candidate becomes.
+#[test]
+fn the_first_search_keeps_a_reply_for_an_elected_candidate() {
+    let cluster = format!("{TWO} --reads 1 --late-messages 1 --mutant StaleAnswersConfirm");
+    let text = assert_violated(&cluster, "ConfirmationSound", 11);
+    assert!(text.contains("Reductions: symmetry, drop-dead-messages"), "{text}");
+
+    for search in ["--stateright --late-messages 1", "--actors --late-messages 2"] {
+        let cluster =
+            format!("{TWO} --reads 1 --mutant StaleAnswersConfirm --memory 1GiB {search}");
+        let (code, _, text) = checked(&cluster);
+        assert!(code == 12 && text.contains("ConfirmationSound is false"), "{text}");
+    }
+}
+
+#[test]
+fn a_violation_that_a_guess_hides_is_the_verdict() {
+    let folder = tempfile::tempdir().unwrap();
+    let checkpoint = format!("--checkpoint {}", folder.path().display());
+
+    // The second run with the checkpoint continues a search that has already passed.
+    for options in ["", "--max-steps 13", "--processes 2", &checkpoint, &checkpoint] {
+        let text = assert_violated(&format!("{HIDDEN} {options}"), "LeaderCompleteness", 13);
+        assert!(text.contains("A reduction hid this run"), "{text}");
+    }
+}
+
+#[test]
+fn a_confirmed_pass_has_no_doubt() {
+    for flags in ["--lease --late-messages 1", "--max-steps 3", "--reads 1 --processes 2"] {
+        let (code, report, text) = checked(&format!("{TWO} {flags}"));
+        assert!(code == 0 && report["cluster"][DOUBT] == false, "{text}");
+        assert!(!text.contains("hide"), "{text}");
+    }
+}
+
+#[test]
+fn a_pass_that_rests_on_a_guess_says_so_and_keeps_its_exit_code() {
+    let cluster = format!("{TWO} --late-messages 1 --strict");
+    let states = checked(&cluster).1["cluster"]["states"].take();
+    let at_users_limit = format!("{cluster} --max-states {states}");
+    let at_own_limit = format!("{TWO} --late-messages any --strict");
+
+    for cluster in [at_users_limit, at_own_limit] {
+        let (code, report, text) = checked(&cluster);
+        assert!(code == 0 && report["cluster"][DOUBT] == true, "{text}");
+        assert_eq!(report["cluster"]["verdict"], "EXHAUSTED");
+        assert!(text.contains(&format!("in any reachable state, {UNLESS}")), "{text}");
+    }
+}
+
+#[test]
+fn a_pass_by_stateright_has_a_doubt_unless_the_guesses_are_off() {
+    for search in ["--stateright", "--actors"] {
+        let (code, report, text) = checked(&format!("{TWO} {search} --strict"));
+        assert!(code == 0 && report[DOUBT] == true && text.contains(UNLESS), "{text}");
+
+        let exact = format!("{TWO} {search} --no-drop-dead-messages --no-forget-votes");
+        let (code, report, text) = checked(&exact);
+        assert!(code == 0 && report[DOUBT] == false && !text.contains("hide"), "{text}");
+    }
+}
+
+#[test]
+fn named_slices_point_to_the_list_of_reductions_once() {
+    let (code, report, text) = checked("single replace");
+    assert!(code == 0 && report[DOUBT] == true, "{text}");
+    assert_eq!(text.matches("CLAIMS.md#reductions-and-limits").count(), 1, "{text}");
+    assert!(include_str!("../../CLAIMS.md").contains("\n## Reductions and limits\n"));
+}
+
+/// A lease that starts where this function puts it, given the times of the request and of its reply.
+struct LeaseFrom(fn(u64, u64) -> u64);
+
+impl Rules for LeaseFrom {
+    fn lease_start(&self, sent: Instant, now: Instant) -> Instant {
+        Instant(self.0(sent.0, now.0))
+    }
+}
+
+#[test]
+fn only_a_lease_that_needs_a_forgotten_time_has_a_doubt() {
+    let cluster = ClusterCheck::new().voters(2).led().terms(1).set("late-messages", 1);
+    let cluster = cluster.set("election-timeout", 5).set("lease-ticks", 3);
+    let outcome = |start| {
+        cluster.clone().rules(LeaseFrom(start)).only([Claim::LeaseExclusive]).run().unwrap()
+    };
+
+    let middle = outcome(u64::midpoint);
+    assert!(middle.holds() && middle.reduction_may_hide_violation(), "{middle}");
+    assert!(middle.verdict().ends_with(UNLESS) && middle.to_string().contains("Your lease_start"));
+
+    let earlier = outcome(|sent, _| sent.saturating_sub(1));
+    assert!(earlier.holds() && !earlier.reduction_may_hide_violation(), "{earlier}");
+
+    let all_claims = cluster.rules(LeaseFrom(u64::midpoint)).run().unwrap();
+    assert!(all_claims.violation().is_some(), "{all_claims}");
+}
+
+#[test]
+fn a_search_with_a_read_ends_without_forgetting_votes() {
+    for flags in ["--no-forget-votes", "--no-forget-votes --no-symmetry"] {
+        let (code, report, text) = checked(&format!("{TWO} --reads 1 --max-states 50000 {flags}"));
+        assert!(code == 0 && report["cluster"][DOUBT] == false, "{text}");
+    }
+}
+
+#[test]
+fn an_invariant_beside_a_read_ends_and_sees_the_real_rounds() {
+    let cluster = ClusterCheck::new().voters(2).led().terms(1).reads(1).max_states(20_000);
+
+    let blind = cluster.clone().invariant("true", |_| true).run().unwrap();
+    assert!(blind.holds() && blind.reduction_may_hide_violation(), "{blind}");
+
+    let few_rounds = |state: &ModelState<'_>| {
+        state.servers().filter_map(|it| it.leadership()).all(|it| it.round < 5)
+    };
+    let counting = cluster.invariant("few rounds", few_rounds).run().unwrap();
+    assert!(counting.to_string().contains("A reduction hid this run"), "{counting}");
+}
+
+#[test]
+fn a_leader_can_give_up_a_transfer_and_go_on_leading() {
+    let never_gives_up = |state: &ModelState<'_>| {
+        let mut leaders = state.servers().filter_map(|it| it.leadership());
+        leaders.all(|it| it.transfer.is_some() || !it.handed_over)
+    };
+    let cluster = ClusterCheck::new().voters(2).led().set("transfers", 1);
+    let outcome = cluster.invariant("no leader gives up a transfer", never_gives_up).run().unwrap();
+
+    let text = outcome.to_string();
+    assert_eq!(outcome.violation().map(|it| it.steps()), Some(5), "{text}");
+    assert!(text.contains("the time for n0's transfer runs out"), "{text}");
+    assert!(text.contains("n0 gives up the transfer to n1"), "{text}");
+}
+
+#[test]
+fn a_result_names_the_limit_on_a_busy_server_where_it_applies() {
+    let cluster = format!("{TWO} --terms 1 --commands 1 --mutant AcksAheadOfDisk");
+    for (flags, applies) in [
+        ("--crashes 1", true),
+        ("--no-instant-writes", true),
+        ("--crashes 1 --pending-writes 0", false),
+        ("", false),
+    ] {
+        let (code, _, text) = checked(&format!("{cluster} {flags}"));
+        assert_eq!(code, 0, "{text}");
+        assert_eq!(text.contains("beside 1 pending write --pending-writes"), applies, "{text}");
+        assert_eq!(text.contains("a server at that limit takes no request"), applies, "{text}");
+    }
+
+    let (code, report, text) = checked(&format!("{cluster} --crashes 1 --pending-writes 2"));
+    assert!(code == 12 && report["cluster"]["steps"] == 3, "{text}");
+}
