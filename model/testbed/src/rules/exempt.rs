@@ -114,5 +114,4 @@ pub const EXEMPT: &[(&[&str], &str)] = &[
         "these bugs are in the code around the checked code: tests of `impl` break its guarantees \
          one by one (`impl/tests/behaviour/promises.rs`), and simulate its node",
     ),
-    (&["I6"], "the model and production call the same functions, so nothing is modelled by hand"),
 ];
