@@ -296,3 +296,10 @@ fn the_claims_about_progress_name_the_function_that_judges_them() {
     let text = plain(Claim::NoDeadlock);
     assert!(text.contains("SliceModel::progress"), "{text}");
 }
+
+#[test]
+fn a_dash_writes_the_claims_page_to_standard_output() {
+    let line = "claims --page --file - --results results.json --deep deep.json";
+    let output = crate::common::quorate_model(&Vec::from_iter(line.split(' ')));
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), page());
+}

@@ -13,7 +13,8 @@ use quorate_spec::property::{AddedClaim, Claim};
 use super::catalogue_run::CatalogueRun;
 use super::text::sentences;
 use super::{
-    AS_DECLARED, PROGRAM, Usage, VIOLATED, claim_named, grouped, number_of_threads, threads,
+    AS_DECLARED, PROGRAM, Usage, VIOLATED, claim_named, grouped, is_standard_output,
+    number_of_threads, text, threads,
 };
 
 #[derive(clap::Args)]
@@ -29,7 +30,7 @@ pub(super) struct Arguments {
     /// Write or compare only the page, without running the checks
     #[arg(long, conflicts_with = "names")]
     page: bool,
-    /// The claims ledger
+    /// The claims ledger; `-` writes it to standard output
     #[arg(long, value_name = "FILE", default_value = "CLAIMS.md")]
     file: PathBuf,
     /// The results of the default slices, which this command writes too
@@ -57,6 +58,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         )));
     }
 
+    let prints_page = !arguments.check && is_standard_output(&arguments.file);
+    if prints_page {
+        text::reserve_output();
+    }
+
     let code = if arguments.page { AS_DECLARED } else { run_all(arguments)? };
     if code != AS_DECLARED {
         return Ok(code);
@@ -64,6 +70,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 
     let path = &arguments.file;
     let fresh = ledger::page(&record_of(arguments)?);
+    if prints_page {
+        text::print_document(fresh.trim_end());
+        return Ok(AS_DECLARED);
+    }
     if !arguments.check {
         std::fs::write(path, fresh).map_err(|error| refused("write", path, &error))?;
         say!("{} is written", path.display());

@@ -16,8 +16,8 @@ use quorate_testbed::rules::mutants::Mutation;
 use super::text::Align::{Number, Text};
 use super::text::{Columns, longest};
 use super::{
-    AS_DECLARED, Usage, VIOLATED, cannot_write, counted, grouped, mutation_named, spinner, threads,
-    writable, write_report,
+    AS_DECLARED, Usage, VIOLATED, counted, grouped, mutation_named, spinner, threads, writable,
+    write_document, write_report,
 };
 
 #[derive(clap::Args)]
@@ -51,7 +51,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
         CheckReport { mutants: killed.iter().map(Into::into).collect(), ..CheckReport::default() };
     write_report(&arguments.json, &report)?;
     if let Some(path) = &arguments.record {
-        std::fs::write(path, scenarios(&killed)).map_err(|error| cannot_write(path, &error))?;
+        write_document(path, scenarios(&killed).trim_end())?;
     }
     Ok(conclude(&killed))
 }
