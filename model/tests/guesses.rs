@@ -82,6 +82,15 @@ fn a_pass_that_rests_on_a_guess_says_so_and_keeps_its_exit_code() {
 }
 
 #[test]
+fn an_incomplete_search_and_random_runs_name_their_guesses() {
+    for (options, expected) in [("--max-states 800", 3), ("--simulate --runs 5", 0)] {
+        let (code, report, text) = checked(&format!("{HIDDEN} {options}"));
+        assert!(code == expected && report["cluster"][DOUBT] == true, "{text}");
+        assert!(text.contains("A reduction may hide a violation. Add --no-drop"), "{text}");
+    }
+}
+
+#[test]
 fn a_pass_by_stateright_has_a_doubt_unless_the_guesses_are_off() {
     for search in ["--stateright", "--actors"] {
         let (code, report, text) = checked(&format!("{TWO} {search} --strict"));
@@ -177,7 +186,7 @@ fn a_result_names_the_limit_on_a_busy_server_where_it_applies() {
     ] {
         let (code, _, text) = checked(&format!("{cluster} {flags}"));
         assert_eq!(code, 0, "{text}");
-        assert_eq!(text.contains("beside 1 pending write --pending-writes"), applies, "{text}");
+        assert_eq!(text.contains("a server takes no request --pending-writes"), applies, "{text}");
         assert_eq!(text.contains("a server at that limit takes no request"), applies, "{text}");
     }
 

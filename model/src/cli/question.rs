@@ -144,7 +144,8 @@ impl Question<'_> {
 
         let most = grouped(TRACE_LIMIT as u64);
         say_folded!(
-            "No claim fails in {name} with actors, in a search of up to {most} states. The Explorer opens at the start.\n"
+            "No claim fails in {name} with actors, in a search of up to {most} states. {MAY_HIDE}. \
+             The Explorer opens at the start.\n"
         );
         Ok((walk(&family[0])?, None))
     }
@@ -188,19 +189,22 @@ impl Question<'_> {
                 grouped(TRACE_LIMIT as u64)
             ),
             (Some(mutation), claim) => format!(
-                "slice {names} does not catch {}{}: leave the slice out, or choose {}",
+                "slice {names} does not catch {}{}: leave the slice out, or choose {}. {MAY_HIDE}",
                 mutation.name(),
                 claim.map_or(String::new(), |claim| format!(" by {claim}")),
                 mutation.slices().join(" or ")
             ),
             (None, claim) => format!(
-                "{} holds in slice {names}, so there is no trace to show. If you have broken a rule on \
-                 purpose, build this program again",
+                "{} holds in slice {names}, so there is no trace to show. {MAY_HIDE}. If you have broken a \
+                 rule on purpose, build this program again",
                 claim.map_or("every claim", Claim::name)
             ),
         })
     }
 }
+
+/// No search without guesses follows the search for a trace. With actors, it even guesses despite the flags.
+const MAY_HIDE: &str = "A reduction may hide a violation from this search";
 
 const OUTDATED: &str =
     "they may belong to other rules or bounds; run `check` again, or leave out --steps";

@@ -81,7 +81,7 @@ fn checked(claim: Claim, results: &ResultFile) -> String {
 
     let result = result(claim, results);
     let text = format!(
-        "It {result}. It also holds without guesses in {without_guesses}. Widest bounds: {most}."
+        "It {result}. It also holds without guesses in {without_guesses} slices. Widest bounds: {most}."
     );
     if absent.is_empty() { text } else { format!("{text} **Not with** {absent}.") }
 }

@@ -22,12 +22,14 @@ pub(super) fn section() -> String {
 
 A *reduction* treats several states as one. An **exact** one loses no run, if the code obeys the law that its guard tests.
 A **guess** assumes what no server will use again, so a bug that does use it can pass. A **restriction** leaves runs out.
-*Without guesses* means with `--no-drop-dead-messages --no-forget-votes`. [Your own cluster](docs/check/results.md#the-search-without-guesses) is searched again in that way, but a named slice is not.
+*Without guesses* means with `--no-drop-dead-messages --no-forget-votes`, which leaves two narrow guesses on. [Your own cluster](docs/check/results.md#the-search-without-guesses) is searched again in that way, but a named slice is not.
+The list is about slices, and adds to [their bounds](#assumptions). The checks of [one server](docs/audit/one-server.md) and of [cut links](model/checker/src/links/quotient.rs) have reductions of their own.
 
 Three guards cover several rows. `.ci/long reductions` runs the last two.
 
-- [**Runs**](model/checker/tests/plain_runs/main.rs): the search must have visited each state of random runs that forget nothing. This covers the smaller slices without actors, under the sound rules and without drift.
-- [**Mutants**](model/tests/without_guesses.rs): every mutant runs in eight small clusters, with and without guesses. The guesses do hide a few violations, which the test lists. [Further tests](model/tests/reductions.rs) compare each claim in small slices.
+- [**Runs**](model/checker/tests/plain_runs/main.rs): the search must have visited each state of random runs that forget nothing. The test compares terms, roles, leases, logs and disks, but no messages or times.
+  It covers most small slices without actors, under the sound rules and without drift.
+- [**Mutants**](model/tests/without_guesses.rs): every mutant runs in eight small clusters, with and without guesses. The test lists the violations that the guesses hide. [Further tests](model/tests/reductions.rs) compare each claim in small slices.
 - **Slices**: each of the {all} slices is searched without guesses, up to the first depth with over {most} states. No verdict changes, and [{confirmed} searches](model/without-guesses.txt) end.
 
 {TABLE}"
@@ -42,18 +44,21 @@ const TABLE: &str = "\
 | **Spent votes forgotten.** It [forgets](model/checker/src/state_space/reduce/unused.rs) who got a counted vote, and who led the terms that every disk has passed | guess, off with `--no-forget-votes` | runs, mutants, slices |
 | **Times forgotten.** It [forgets](model/checker/src/state_space/reduce/old_times.rs) times that no rival leader can depend on. A lease of the last term never ends | guess, off with the same flag | runs, mutants, slices |
 | **Old timestamps forgotten.** A request that is [a tick older than a lease](model/checker/src/server/clocks.rs) loses its age, and the leader forgets its answer | guess, **always on** | runs; your own `lease_start` and `lease_end` are tried on such timestamps |
+| **Rounds of reads renumbered.** It assumes that no leader counts a round of an earlier term | guess, **always on** | runs; a law; your own code is searched again with the real numbers |
 | **Canonical names.** States that differ only in the names of equivalent servers are one | exact | runs; [a law](spec/tests/commuting_laws.rs); [every mutant](model/tests/reductions.rs) |
 | **Relative times.** Each step [moves the clock's origin](model/checker/src/server/operation.rs), and forgets how long ago a timer ended | exact | runs; a law |
-| **Writes and rounds of reads renumbered** | exact, unless the code counts a round of an earlier term | runs; a law for each |
+| **Writes renumbered** | exact | runs; a law |
 | **Rounds of pre-votes renamed.** All past rounds have one name | exact | runs |
-| **Requests always due.** So is the election timer, where it may fire at any moment | exact, and adds runs | runs; [each age of a request is tried](model/checker/src/server/duties.rs) |
+| **Requests always due.** So is the election timer, where it may fire at any moment | exact: it only adds runs | runs; [each age of a request is tried](model/checker/src/server/duties.rs) |
 | **Equal outcomes listed once.** It [skips](model/checker/src/state_space/fates.rs) a loss whose result another loss has | exact | runs; [tests of losses](model/tests/losses.rs) |
 | **Steps and verdicts cached** | exact | [comparison with fresh results](model/tests/tables.rs) |
 | **Fingerprints.** Two states with the same hash of 96 bits are one. Stateright's hash has 64 | exact but for chance: under 10⁻¹¹ in a billion states | Stateright must count the same states |
 | **Equal messages count once**, both under way and while they wait for one write | restriction, except with ASYNC | runs |
-| **Answers are not late.** With PULL-K, a message that a reply causes arrives at once or never, unless that reply was late | restriction | runs; slices with ASYNC |
+| **A third message is not late.** With PULL-K, a reply that arrives at once may cause a further message. That one arrives at once or never | restriction | runs; slices with ASYNC |
 | **Requests leave at once.** With ASYNC, a server sends each due request after each step | restriction | runs; slices with PULL-K |
 | **Writes at once.** After the slice's last crash, every write is durable at once | restriction, off with `--no-instant-writes` | the steps before that crash |
 | **A busy server waits.** At its limit of pending writes, a server takes no request, late message or timeout. Most slices that lose writes allow one such write | restriction, widened by `--pending-writes` | `node-two-writing` and `node-lease-writing` allow two |
+| **No timeout in the last term**, so no pre-vote begins there | restriction, widened by `--terms` | none |
+| **One command at a time, and no jitter.** A proposal has one entry, and each random number is 0 | restriction | random simulations |
 | **A leader's timers end together.** Without clocks, a whole election timeout passes for a leader, or no time | restriction | runs; slices with clocks |
 ";

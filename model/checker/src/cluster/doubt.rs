@@ -1,4 +1,4 @@
-//! Says why a reduction may hide a violation from a check that has passed.
+//! Says why a reduction may hide a violation from a check that has found none.
 
 use std::fmt;
 
@@ -6,24 +6,42 @@ use quorate_testbed::server::narrate::counted;
 
 use super::outcome::CheckOutcome;
 use super::review::Review;
+use crate::search::interrupt::SIGNAL;
+use crate::state_space::slice::Slice;
 
 const FLAGS: &str = "--no-drop-dead-messages --no-forget-votes";
 
-/// Why a pass still rests on a guess. It prints as a note.
+/// Why a result still rests on a guess. It prints as a note.
 #[derive(Clone, Copy)]
 pub(super) enum Doubt {
-    /// The search without guesses has stopped early. It has checked all runs of so many steps.
-    Guesses(Option<usize>),
+    /// The search without guesses has stopped early.
+    Guesses(EarlyStop),
     /// The same, where the only guess is that a user's code ignores the numbers of rounds.
-    Rounds(Option<usize>),
+    Rounds(EarlyStop),
     /// The search for a disruption has a doubt.
     Disruption(&'static str),
     /// Another process runs the search without guesses.
     FurtherWorker,
-    /// Stateright has searched, and it has no limit of states.
-    Stateright,
+    /// No search without guesses follows an incomplete search, random runs, or Stateright's search.
+    NotRepeated,
     /// A user's lease can rest on a timestamp that every search forgets.
     OldTimestamps,
+}
+
+/// Where the search without guesses has stopped.
+#[derive(Clone, Copy)]
+pub(super) struct EarlyStop {
+    /// The name of the limit, as in `Ending::Limit`.
+    pub(super) limit: &'static str,
+    /// Every run of up to so many steps was checked.
+    pub(super) checked: Option<usize>,
+}
+
+impl Doubt {
+    /// The doubt of a search that is not repeated. `None` if its slice makes no guess.
+    pub(super) fn unless_exact(slice: &Slice) -> Option<Doubt> {
+        slice.guesses().then_some(Doubt::NotRepeated)
+    }
 }
 
 impl CheckOutcome {
@@ -50,16 +68,13 @@ impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("A reduction may hide a violation. ")?;
         match *self {
-            Doubt::Guesses(steps) => write!(
-                f,
-                "The search without guesses stopped at a limit, {}. {FLAGS} runs that search alone.",
-                reach(steps)
-            ),
-            Doubt::Rounds(steps) => write!(
+            Doubt::Guesses(stop) => {
+                write!(f, "The search without guesses {stop}. Add {FLAGS} to run it alone.")
+            }
+            Doubt::Rounds(stop) => write!(
                 f,
                 "The search renumbers the rounds of reads, which is exact unless your code uses their \
-                 numbers. The search with the real numbers stopped at a limit, {}.",
-                reach(steps)
+                 numbers. The search with the real numbers {stop}."
             ),
             Doubt::Disruption(cluster) => write!(
                 f,
@@ -68,9 +83,7 @@ impl fmt::Display for Doubt {
             Doubt::FurtherWorker => {
                 f.write_str("Only worker 0 searches again without guesses, so its verdict counts.")
             }
-            Doubt::Stateright => {
-                write!(f, "Stateright's search is not repeated without guesses. {FLAGS} runs that search.")
-            }
+            Doubt::NotRepeated => write!(f, "Add {FLAGS} to check without guesses."),
             Doubt::OldTimestamps => f.write_str(
                 "Your lease_start can begin a lease from a request that is older than a lease. Every \
                  search forgets the age of such a request.",
@@ -79,9 +92,15 @@ impl fmt::Display for Doubt {
     }
 }
 
-fn reach(steps: Option<usize>) -> String {
-    match steps {
-        Some(steps) => format!("after all runs of up to {}", counted(steps, "step")),
-        None => "before its first step".to_owned(),
+impl fmt::Display for EarlyStop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.limit {
+            SIGNAL => f.write_str("was interrupted")?,
+            "disk" => f.write_str("could not use its temporary files")?,
+            limit => write!(f, "stopped at its limit of {limit}")?,
+        }
+
+        let Some(steps) = self.checked else { return Ok(()) };
+        write!(f, ", after all runs of up to {}", counted(steps, "step"))
     }
 }

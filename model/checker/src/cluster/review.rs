@@ -96,8 +96,8 @@ impl Review {
                 FinishedCheck { settings: &settings, slice: &run.slice, guards: &guards, ending };
 
             let mut review = Review::of_cluster(&check, run.unique);
-            if is_whole && run.slice.guesses() {
-                review.add_doubt(Doubt::Stateright);
+            if run.slice.guesses() {
+                review.add_doubt(Doubt::NotRepeated);
             }
             return Some(review);
         }
@@ -235,8 +235,9 @@ impl fmt::Display for Review {
         if !self.limits.is_empty() {
             write!(f, "\nThe limits of this result, each with the flag that changes it:")?;
         }
+        let width = self.limits.iter().map(|it| it.text.len()).fold(44, usize::max);
         for Restriction { text, flag } in &self.limits {
-            write!(f, "\n  {text:<44} {flag}")?;
+            write!(f, "\n  {text:<width$} {flag}")?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
     }

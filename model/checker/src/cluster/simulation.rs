@@ -9,6 +9,7 @@ use std::time::Instant;
 use quorate_testbed::draws::Draws;
 use stateright::Model;
 
+use super::doubt::Doubt;
 use super::limits::LimitWatch;
 use super::outcome::{CheckOutcome, Ending, SimulatedRuns};
 use super::prepared::{Broken, Prepared};
@@ -95,7 +96,7 @@ pub(super) fn simulate(
     let states = all.states.load(Relaxed);
     let mut outcome = CheckOutcome::new(check, slice, ending, violation, states, watch);
     outcome.simulation = Some(SimulatedRuns { runs, seed, length });
-    outcome
+    outcome.with_doubt(Doubt::unless_exact(&slice))
 }
 
 impl RandomRuns<'_> {
