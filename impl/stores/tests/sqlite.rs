@@ -116,6 +116,11 @@ fn the_founders_and_the_export_of_release_7_open_with_each_row_once() {
     opens_with_each_row_once("800d276d");
 }
 
+#[test]
+fn the_founders_and_the_export_of_release_8_open_with_each_row_once() {
+    opens_with_each_row_once("28d8bcc4");
+}
+
 /// `impl/tests/samples/README.md` describes the sample.
 fn opens_with_each_row_once(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");

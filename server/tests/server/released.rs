@@ -19,6 +19,7 @@ const RELEASE_4: &str = "a3a62227";
 const RELEASE_5: &str = "9a7c06b1";
 const RELEASE_6: &str = "677f00a5";
 const RELEASE_7: &str = "800d276d";
+const RELEASE_8: &str = "28d8bcc4";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -75,6 +76,11 @@ fn the_directory_of_release_7_opens_whole() {
     opens_with_its_old_copy(RELEASE_7);
 }
 
+#[test]
+fn the_directory_of_release_8_opens_whole() {
+    opens_with_its_old_copy(RELEASE_8);
+}
+
 fn opens_with_its_old_copy(release: &str) {
     let mut cluster = opened_whole(release);
     assert_eq!(cluster.status(1)["level"], 3);
@@ -121,7 +127,7 @@ fn opened_whole(release: &str) -> Cluster {
 
 #[test]
 fn a_backup_of_each_format_opens_whole() {
-    [RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7]
+    [RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7, RELEASE_8]
         .into_iter()
         .for_each(backups_open_whole);
 }
@@ -144,6 +150,7 @@ fn backups_open_whole(release: &str) {
 fn write_samples() {
     let variable = |name| PathBuf::from(std::env::var_os(name).expect(name));
     let (program, folder) = (variable("QUORATE_PREVIOUS"), variable("QUORATE_SAMPLE"));
+    fs::create_dir_all(&folder).expect("the folder can be created");
     let mut cluster = Cluster::plan_founding("sample", &[1]);
     // With leases, the file `settings` keeps the election timeout.
     let settings = ["--election-timeout", "1200ms", "--clock-drift", "500"];
