@@ -7,14 +7,14 @@ use std::time::{Duration, SystemTime};
 
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use webpki::{EndEntityCert, KeyUsage};
 
+use super::pem::{certificates, private_key};
 use super::tls::TlsError;
 
 pub(super) struct Credentials {
@@ -38,10 +38,7 @@ impl Credentials {
             roots.add(root).map_err(mismatch)?;
         }
         let certificates = certificates("file of the certificate", chain)?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::Pem {
-            file: "file of the private key",
-            error: error.to_string(),
-        })?;
+        let key = private_key(key)?;
         let roots = Arc::new(roots);
         let provider = Arc::new(provider());
 
@@ -160,14 +157,6 @@ pub(super) fn has_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
 #[allow(deprecated)]
 fn provider() -> CryptoProvider {
     tokio_rustls::rustls::crypto::ring::default_provider()
-}
-
-/// Returns at least one certificate.
-fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let error = |error: String| TlsError::Pem { file, error };
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let all = all.map_err(|it| error(it.to_string()))?;
-    if all.is_empty() { Err(error("the file contains no certificate".into())) } else { Ok(all) }
 }
 
 fn mismatch(error: impl fmt::Display) -> TlsError {

@@ -51,6 +51,7 @@ mod log_limit;
 mod operator;
 mod peer;
 pub(crate) mod peer_verification;
+mod pem;
 mod queue;
 #[cfg(test)]
 mod samples;

@@ -26,6 +26,7 @@ use tokio_rustls::{client, server};
 
 use super::credentials::{Credentials, has_name};
 use super::identity::ClusterId;
+pub use super::pem::separate_pem;
 use crate::runtime::lock::lock;
 
 /// Whether connections are encrypted. It must be the same on all nodes.
@@ -64,7 +65,7 @@ pub enum TlsError {
     Pem {
         /// The purpose of the file.
         file: &'static str,
-        /// The parser's error.
+        /// What is wrong with the file. It never quotes the file.
         error: String,
     },
     /// The files do not match each other, or peers would refuse the certificate: for its authority, its

@@ -9,6 +9,7 @@ mod far;
 mod journal;
 mod letters;
 mod nodes;
+mod pem;
 mod proxy;
 mod released;
 mod rig;
