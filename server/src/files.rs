@@ -1,12 +1,13 @@
 //! Writes files that are private to their owner, and that a crash leaves either whole or as they were.
+//! A path may also mean the standard output, which gets the file once it is complete.
 
 use std::fs::File;
-use std::io::{self, Seek, Write};
-use std::os::fd::AsRawFd;
+use std::io::{self, IsTerminal, Seek, Write};
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, linkat};
+use rustix::fs::{AtFlags, CWD, Stat, fstat, linkat, stat};
 use tempfile::TempPath;
 
 /// A file that has no name yet. So it leaves nothing behind if the process is killed.
@@ -19,11 +20,14 @@ pub(crate) struct DraftFile {
 
 impl DraftFile {
     pub(crate) fn new(path: &Path) -> io::Result<DraftFile> {
-        if path.metadata().is_ok_and(|existing| !existing.is_file()) {
+        let file = if is_standard_output(path) {
+            temporary()?
+        } else if path.metadata().is_ok_and(|existing| !existing.is_file()) {
             return Err(io::Error::other("it exists, and is not a file"));
-        }
+        } else {
+            tempfile::tempfile_in(folder(path))?
+        };
 
-        let file = tempfile::tempfile_in(folder(path))?;
         // Some file systems have no permissions.
         let _ = file.set_permissions(PermissionsExt::from_mode(0o600));
         Ok(DraftFile { file, path: path.to_owned(), may_replace: true })
@@ -31,6 +35,9 @@ impl DraftFile {
 
     /// Makes the file durable under its name.
     pub(crate) fn finish(mut self) -> io::Result<()> {
+        if is_standard_output(&self.path) {
+            return copy_to_output(&mut self.file);
+        }
         self.file.sync_all()?;
 
         // A link cannot replace a file, so the file gets an unused name first.
@@ -44,6 +51,37 @@ impl DraftFile {
 
         File::open(folder)?.sync_all()
     }
+}
+
+/// Whether the path is `-`, or a link to the standard output such as `/dev/stdout`. A terminal
+/// does not count, because nobody can use a backup there.
+pub(crate) fn is_standard_output(path: &Path) -> bool {
+    let is_link = path.is_symlink() && stat(path).is_ok_and(is_output_file);
+    (path == Path::new("-") || is_link) && !io::stdout().is_terminal()
+}
+
+/// Whether the path means the standard output, and the standard error goes there too.
+pub(crate) fn gets_errors(path: &Path) -> bool {
+    is_standard_output(path) && fstat(io::stderr()).is_ok_and(is_output_file)
+}
+
+fn is_output_file(file: Stat) -> bool {
+    fstat(io::stdout()).is_ok_and(|it| it.st_dev == file.st_dev && it.st_ino == file.st_ino)
+}
+
+/// A file without a name. The bytes of a pipe wait there until they are checked.
+pub(crate) fn temporary() -> io::Result<File> {
+    let advice = "set TMPDIR to a folder in which this user can write";
+    tempfile::tempfile().map_err(|error| io::Error::other(format!("{error}: {advice}")))
+}
+
+fn copy_to_output(file: &mut File) -> io::Result<()> {
+    // `Stdout` cannot sync, and reports success if its descriptor is not open for writing.
+    let mut output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    file.rewind()?;
+    io::copy(file, &mut output)?;
+
+    if output.metadata()?.is_file() { output.sync_all() } else { Ok(()) }
 }
 
 fn give_unused_name(file: &mut File, folder: &Path) -> io::Result<TempPath> {

@@ -23,6 +23,7 @@ const LONGEST_LINE: usize = 16 << 10;
 const FAREWELL: Duration = Duration::from_secs(2);
 
 static IS_JSON: AtomicBool = AtomicBool::new(false);
+static IS_MUTED: AtomicBool = AtomicBool::new(false);
 /// The only thread that may still log, once the program has failed.
 static LAST_WRITER: OnceLock<ThreadId> = OnceLock::new();
 static DROPPED: AtomicU64 = AtomicU64::new(0);
@@ -56,6 +57,11 @@ pub(crate) fn start(level: LevelFilter, format: LogFormat) {
     std::panic::set_hook(Box::new(|panic| fail(&panic.to_string())));
 }
 
+/// Drops all lines until the program fails.
+pub(crate) fn mute() {
+    IS_MUTED.store(true, Ordering::Relaxed);
+}
+
 /// Writes why the program ends. Other threads log no more, so the reason is the last line.
 pub(crate) fn end_with(reason: &str) {
     LAST_WRITER.get_or_init(|| std::thread::current().id());
@@ -64,6 +70,7 @@ pub(crate) fn end_with(reason: &str) {
 
 /// Writes why the program or one of its threads ends.
 fn fail(reason: &str) {
+    IS_MUTED.store(false, Ordering::Relaxed);
     if IS_JSON.load(Ordering::Relaxed) {
         tracing::error!("{}", reason.trim_start_matches("error: "));
     } else {
@@ -90,6 +97,10 @@ pub(crate) fn finish() {
 }
 
 fn queue(line: &[u8]) {
+    if IS_MUTED.load(Ordering::Relaxed) {
+        return;
+    }
+
     let line = match line.get(..LONGEST_LINE) {
         Some(beginning) => [beginning, b"\n"].concat(),
         None => line.to_vec(),

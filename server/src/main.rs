@@ -19,6 +19,7 @@ mod node;
 mod operator;
 mod resp;
 mod script;
+mod secrets;
 mod serve;
 mod settings;
 mod store;
@@ -96,7 +97,7 @@ enum ServerCommand {
 }
 
 fn main() -> ExitCode {
-    let arguments: Vec<_> = std::env::args_os().collect();
+    let arguments: Vec<_> = std::env::args_os().map(secrets::hide_pem).collect();
     // Only a node starts this command, so the help does not list it.
     if arguments.get(1).is_some_and(|command| command == script::worker::COMMAND) {
         return script::worker::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
@@ -127,6 +128,13 @@ fn start_logging(line: &CommandLine, warnings: &[String]) {
         _ => LevelFilter::WARN,
     };
     logging::start(line.log.unwrap_or(usual), line.log_format);
+
+    // Under `2>&1`, a warning or a line of progress would become part of the backup.
+    match &line.command {
+        ServerCommand::Backup(backup) if files::gets_errors(&backup.file) => logging::mute(),
+        ServerCommand::Recover(recover) if files::gets_errors(&recover.file) => logging::mute(),
+        _ => {}
+    }
 
     for warning in warnings {
         tracing::warn!("{warning}");

@@ -56,6 +56,11 @@ impl KeyValueServer {
         // Operators and monitors get answers while the node opens.
         let mut startup = Startup::new(options, credentials, memory, &site);
         let started = startup.serve_admin(ports.operators, ports.monitors);
+
+        // A name server may be slow, so the start does not wait for this.
+        let members = options.members()?.into_values().collect();
+        startup.tasks.spawn(addresses::warn_of_loopback(site.listen.clone(), members));
+
         let opened = startup.open_node(site).await?;
         startup.log_start(ports.client_address, ports.admin_address);
 

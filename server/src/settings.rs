@@ -11,6 +11,8 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use rustix::fs::{Access, access};
 use toml::de::{DeTable, DeValue};
 
+use crate::secrets::hide_pem;
+
 /// A wrong setting that shows only during the start. The program exits with 2, because a restart cannot help.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -215,7 +217,7 @@ fn variable(flag: &str) -> Option<FlagSetting> {
     if flag == "port" && is_url {
         return None;
     }
-    Some(FlagSetting { source, values: vec![value] })
+    Some(FlagSetting { source, values: vec![hide_pem(value)] })
 }
 
 /// The words for the command line, if the flag accepts these values.
@@ -267,6 +269,10 @@ fn read(file: &Path, definition: &Command) -> Result<BTreeMap<String, FlagSettin
     let mut entries: Vec<_> = table.get_ref().iter().collect();
     entries.sort_by_key(|(key, _)| key.span().start);
 
+    // A file without any setting may be a password such as `abc=123`, so no error quotes its keys.
+    let mut names = entries.iter().map(|(key, _)| key.get_ref().replace('_', "-"));
+    let may_quote = names.any(|name| is_known(definition, &name));
+
     let mut settings = BTreeMap::new();
     for (key, value) in entries {
         let name = key.get_ref().replace('_', "-");
@@ -276,13 +282,14 @@ fn read(file: &Path, definition: &Command) -> Result<BTreeMap<String, FlagSettin
                 "password" => "Put the password into a file, and name that with `password-file`",
                 _ => "The keys are the flags that `quorate serve --help` lists",
             };
-            return Err(format!("{source}: unknown key `{}`. {advice}", key.get_ref()));
+            let quoted = if may_quote { format!(" `{}`", key.get_ref()) } else { String::new() };
+            return Err(format!("{source}: unknown key{quoted}. {advice}"));
         }
 
         let Some(values) = texts(value.get_ref()) else {
             return Err(format!("{source}: `{name}` needs a string, a number or a list of these"));
         };
-        let values = values.into_iter().map(OsString::from).collect();
+        let values = values.into_iter().map(OsString::from).map(hide_pem).collect();
         let setting = FlagSetting { source: source.clone(), values };
         if settings.insert(name.clone(), setting).is_some() {
             return Err(format!("{source}: `{name}` is set twice"));

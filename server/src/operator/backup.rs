@@ -1,7 +1,7 @@
 //! Saves the data of a cluster to a file, and loads it into another cluster.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, IsTerminal, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,17 +14,18 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use super::client::{AdminClient, AdminTarget};
-use super::show;
-use crate::CommandError;
+use super::{print, show};
 use crate::admin::report::Restored;
 use crate::admin::stream::{self, STALL};
-use crate::files::DraftFile;
+use crate::files::{DraftFile, is_standard_output, temporary};
 use crate::store::{backup, count};
+use crate::{CommandError, logging};
 
 /// Saves all keys to a file, while the cluster works
 #[derive(Args, Debug)]
 pub(crate) struct Backup {
-    file: PathBuf,
+    /// The file for the backup. `-` is the standard output, unless that is a terminal
+    pub(crate) file: PathBuf,
     /// Fails if the file exists. Without this flag, the new backup replaces it once it is complete
     #[arg(long)]
     keep_existing: bool,
@@ -35,6 +36,7 @@ pub(crate) struct Backup {
 /// Loads a backup into a cluster without keys
 #[derive(Args, Debug)]
 pub(crate) struct Restore {
+    /// The backup. `-` is the standard input, unless that is a terminal
     file: PathBuf,
     /// Replaces keys that the cluster has. Its other keys stay
     #[arg(long)]
@@ -68,9 +70,10 @@ impl Backup {
         client.supervise("Saving the backup", receive).await?;
 
         let bytes = finish(draft, &file)?;
-        show(&target, &Saved { file: &file, bytes }, || {
-            format!("Saved {bytes} bytes to {}.", file.display())
-        })
+        if target.json {
+            return report(&file, &serde_json::to_string(&Saved { file: &file, bytes })?);
+        }
+        report(&file, &format!("Saved {bytes} bytes to {}.", file.display()))
     }
 }
 
@@ -78,7 +81,7 @@ impl Restore {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Restore { file, overwrite, target } = self;
         let unreadable = |error| format!("{}: {error}", file.display());
-        let mut backup = File::open(&file).map_err(unreadable)?;
+        let mut backup = open(&file).map_err(unreadable)?;
         check(&mut backup).map_err(unreadable)?;
 
         let client = AdminClient::new(&target)?;
@@ -97,12 +100,35 @@ impl Restore {
     }
 }
 
+/// A restore reads its backup twice, so the standard input needs a copy.
+fn open(file: &Path) -> io::Result<File> {
+    let is_dash = file == Path::new("-") && !io::stdin().is_terminal();
+    let is_pipe = file == Path::new("/dev/stdin") && !file.is_file();
+    if !is_dash && !is_pipe {
+        return File::open(file);
+    }
+
+    let mut copy = temporary()?;
+    io::copy(&mut io::stdin(), &mut copy)?;
+    Ok(copy)
+}
+
+/// Prints a result. It goes to the standard error if the standard output has the backup.
+pub(super) fn report(file: &Path, line: &str) -> Result<(), CommandError> {
+    if !is_standard_output(file) {
+        return print(line);
+    }
+    logging::say(&format!("{line}\n"));
+    Ok(())
+}
+
 /// Begins the file of a backup.
 pub(super) fn begin(file: &Path, keep_existing: bool) -> Result<DraftFile, CommandError> {
     let mut draft = DraftFile::new(file).map_err(|error| unwritable(file, &error))?;
     draft.may_replace = !keep_existing;
 
-    let Ok(existing) = file.metadata() else { return Ok(draft) };
+    let replaced = file.metadata().ok().filter(|_| !is_standard_output(file));
+    let Some(existing) = replaced else { return Ok(draft) };
     if keep_existing {
         return Err(format!("{} exists: choose another name", file.display()).into());
     }

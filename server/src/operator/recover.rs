@@ -8,8 +8,7 @@ use quorate::tcp::ClusterId;
 use quorate::{NodeId, Salvage, Salvaged};
 use serde::Serialize;
 
-use super::backup::{begin, finish, unwritable};
-use super::print;
+use super::backup::{begin, finish, report, unwritable};
 use crate::serve::options::SESSIONS;
 use crate::store::{Store, count};
 use crate::{CommandError, logging};
@@ -17,8 +16,8 @@ use crate::{CommandError, logging};
 /// Saves the data of one stopped node, after a majority of the nodes was lost for good
 #[derive(Args, Debug)]
 pub(crate) struct Recover {
-    /// The file for the backup
-    file: PathBuf,
+    /// The file for the backup. `-` is the standard output, unless that is a terminal
+    pub(crate) file: PathBuf,
     /// The node's number
     #[arg(long)]
     id: u64,
@@ -104,15 +103,12 @@ impl Recover {
             is_old_copy,
         };
         if json {
-            return print(&serde_json::to_string(&result)?);
+            return report(&file, &serde_json::to_string(&result)?);
         }
-        print(&format!(
-            "Saved {} to {}. The last entry is {} of term {}.",
-            count(result.keys),
-            file.display(),
-            result.index,
-            result.term
-        ))
+
+        let saved = format!("Saved {} to {}", count(result.keys), file.display());
+        let entry = format!("{} of term {}", result.index, result.term);
+        report(&file, &format!("{saved}. The last entry is {entry}."))
     }
 }
 

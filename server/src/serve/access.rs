@@ -13,8 +13,8 @@ use tokio_rustls::rustls::{ServerConfig, crypto};
 use tracing::warn;
 
 use super::certificate;
-use super::options::read_pem;
 use crate::CommandError;
+use crate::secrets::{read_pem, read_secret};
 use crate::settings::WrongSetting;
 
 /// The password has no flag, because every user of the machine can read a command line.
@@ -127,10 +127,8 @@ impl AccessFiles {
 
     fn read_password(&self) -> Result<Option<Arc<[blake3::Hash]>>, CommandError> {
         if let Some(file) = &self.password_file {
-            let source = file.display().to_string();
-            let text = std::fs::read(file)
-                .map_err(|error| format!("cannot read the password file {source}: {error}"))?;
-            return Ok(Some(digests(&text, &source)?));
+            let text = read_secret("password", file)?;
+            return Ok(Some(digests(&text, &file.to_string_lossy())?));
         }
 
         let Some(text) = std::env::var_os(VARIABLE) else { return Ok(None) };
@@ -181,7 +179,7 @@ fn digests(text: &[u8], source: &str) -> Result<Arc<[blake3::Hash]>, String> {
 /// A wrong date is no error: the cluster needs this node, and some clients verify no certificate.
 fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
     let certificates: Result<Vec<_>, _> =
-        CertificateDer::pem_slice_iter(&read_pem(chain)?).collect();
+        CertificateDer::pem_slice_iter(&read_pem("--clients-certificate", chain)?).collect();
     let certificates = certificates.ok().filter(|all| !all.is_empty());
     let certificates = certificates
         .ok_or(format!("{} holds no certificate in the PEM format", chain.display()))?;
@@ -192,7 +190,8 @@ fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
         warn!("clients would refuse the --clients-certificate {}: {why}", chain.display());
     }
 
-    let private = PrivateKeyDer::from_pem_slice(&read_pem(key)?).map_err(|_| {
+    let pem = read_pem("--clients-key", key)?;
+    let private = PrivateKeyDer::from_pem_slice(&pem).map_err(|_| {
         format!("{} holds no unencrypted private key in the PEM format", key.display())
     })?;
 

@@ -1,7 +1,7 @@
 //! The library keeps the addresses of the members. Earlier versions of the server kept them in the log and
 //! in a file. This module imports those, and logs addresses while such a version may be a member.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use quorate::disk::DiskStorage;
 use quorate::tcp::TcpTransport;
 use quorate::{Begin, Handle, NodeId, Site};
 use tokio::time::sleep;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::options::MemberAddress;
 use super::proposals::{Caller, Proposals};
@@ -39,6 +39,31 @@ pub(crate) fn check_founders(site: &Site) -> Result<(), CommandError> {
         .into()),
         _ => Ok(()),
     }
+}
+
+/// Warns if this node's address in `members` is on loopback, while a member is on another machine.
+/// Debian maps a machine's own name to 127.0.1.1.
+pub(crate) async fn warn_of_loopback(listen: String, members: Vec<String>) {
+    // Any other address in `--listen` is the operator's choice, for example behind a proxy.
+    if !members.contains(&listen) || !resolve(&listen).await.is_some_and(|ip| ip.is_loopback()) {
+        return;
+    }
+
+    // A machine can bind only its own addresses.
+    let is_remote = |ip: IpAddr| !ip.is_loopback() && UdpSocket::bind((ip, 0)).is_err();
+    for member in members {
+        if resolve(&member).await.is_some_and(is_remote) {
+            let advice = "set --listen, or correct /etc/hosts";
+            warn!("{listen} is a loopback address here, so {member} cannot reach it: {advice}");
+            return;
+        }
+    }
+}
+
+/// The first address of this name, which is the one that a listener takes.
+async fn resolve(address: &str) -> Option<IpAddr> {
+    let first = tokio::net::lookup_host(address).await.ok()?.next()?;
+    Some(first.ip().to_canonical())
 }
 
 /// The addresses in the file of an earlier version.

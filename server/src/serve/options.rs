@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
 use quorate::clock::span;
-use quorate::tcp::{Addresses, ClusterId, Security, Tls};
+use quorate::tcp::{Addresses, ClusterId, Security, Tls, TlsError};
 use quorate::{Begin, Builder, Limits, NodeId, Params, ReadLevel, SessionLimits, Site};
 
 use super::access::AccessFiles;
 use super::memory;
 use crate::CommandError;
+use crate::secrets::read_pem;
 use crate::store::SHORT_REPLIES;
 use crate::store::entry::LEVEL;
 use crate::store::keyspace_events::KeyspaceEvents;
@@ -205,7 +206,7 @@ impl ServeOptions {
     }
 
     /// The address of each member. This node is one of them.
-    fn members(&self) -> Result<BTreeMap<NodeId, String>, String> {
+    pub(crate) fn members(&self) -> Result<BTreeMap<NodeId, String>, String> {
         let mut members = BTreeMap::new();
         for MemberAddress { id, address } in self.members.iter().flat_map(|list| &list.0) {
             if members.insert(*id, address.clone()).is_some() {
@@ -267,18 +268,18 @@ impl ServeOptions {
 impl TlsFiles {
     pub(crate) fn security(&self) -> Result<Security, CommandError> {
         let Some([authority, chain, key]) = self.read()? else { return Ok(Security::Open) };
-        Ok(Security::Tls(Tls::from_pem(&authority, &chain, &key)?))
+        Tls::from_pem(&authority, &chain, &key).map(Security::Tls).map_err(|it| self.explain(&it))
     }
 
     /// Gives a running node what the files contain now.
     pub(crate) fn reload(&self, used: &Tls) -> Result<(), CommandError> {
         let Some([authority, chain, key]) = self.read()? else { return Ok(()) };
-        Ok(used.reload(&authority, &chain, &key)?)
+        used.reload(&authority, &chain, &key).map_err(|it| self.explain(&it))
     }
 
     /// The file of the authority, if there is one.
     pub(crate) fn authority(&self) -> Option<Vec<u8>> {
-        read_pem(self.authority.as_ref()?).ok()
+        read_pem("--authority", self.authority.as_ref()?).ok()
     }
 
     fn read(&self) -> Result<Option<[Vec<u8>; 3]>, String> {
@@ -287,16 +288,16 @@ impl TlsFiles {
         else {
             return Ok(None);
         };
-        Ok(Some([read_pem(authority)?, read_pem(certificate)?, read_pem(key)?]))
+
+        let authority = read_pem("--authority", authority)?;
+        let chain = read_pem("--certificate", certificate)?;
+        Ok(Some([authority, chain, read_pem("--key", key)?]))
     }
-}
 
-/// A PEM file without what editors add: byte order marks, the zeros of UTF-16, and spaces around lines.
-pub(super) fn read_pem(file: &Path) -> Result<Vec<u8>, String> {
-    let bytes =
-        std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let ascii: Vec<u8> = bytes.iter().copied().filter(|byte| (1..128).contains(byte)).collect();
-
-    let lines = ascii.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
-    Ok(lines.filter(|line| !line.is_empty()).flat_map(|line| [line, b"\n"].concat()).collect())
+    /// Adds the names of the files, which the library does not know.
+    fn explain(&self, error: &TlsError) -> CommandError {
+        let files = [&self.authority, &self.certificate, &self.key].into_iter().flatten();
+        let names: Vec<_> = files.map(|file| file.to_string_lossy()).collect();
+        format!("{error}. The authority, certificate and key are {}", names.join(", ")).into()
+    }
 }

@@ -190,7 +190,7 @@ fn the_address_for_monitoring_serves_nothing_else() {
 }
 
 /// Writes `NAME.pem` and `NAME.key`, which are valid until this year begins. Returns their paths.
-fn certify_until(cluster: &Cluster, name: &str, year: i32) -> [String; 2] {
+pub(crate) fn certify_until(cluster: &Cluster, name: &str, year: i32) -> [String; 2] {
     let mut certificate =
         rcgen::CertificateParams::new([name.to_owned()]).expect("the name is valid");
     certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
@@ -301,4 +301,38 @@ fn status_works_with_the_file_of_a_node_that_has_tls() {
     let mut status = std::process::Command::new(crate::cluster::QUORATE);
     let output = status.args(["status", "--config", text(&file)]).output().expect("it runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+fn clients_get_the_whole_chain_of_files_that_were_joined_without_line_ends()
+-> Result<(), Box<dyn std::error::Error>> {
+    use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+
+    let authority = |name: &str| {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        params
+    };
+    let root = CertifiedIssuer::self_signed(authority("root"), KeyPair::generate()?)?;
+    let middle = CertifiedIssuer::signed_by(authority("middle"), KeyPair::generate()?, &root)?;
+    let key = KeyPair::generate()?;
+    let own = CertificateParams::new(["localhost".to_owned()])?.signed_by(&key, &middle)?;
+    let parts = [key.serialize_pem(), own.pem(), middle.pem()];
+    let joined: String = parts.iter().map(|part| part.trim_end()).collect();
+
+    let mut cluster = Cluster::plan_founding("joined", &[1]);
+    let file = cluster.folder.path().join("joined.pem");
+    std::fs::write(&file, &joined)?;
+    cluster.add_arguments(1, &["--clients-certificate", text(&file), "--clients-key", text(&file)]);
+    cluster.start_all();
+    assert_eq!(over_tls(cluster.port(1), root.der(), b"")?, "+OK\r\n");
+    assert!(!cluster.log(1).contains("skipping a damaged part"));
+
+    std::fs::write(&file, joined + &root.pem()[..100])?;
+    cluster.signal(1, "HUP");
+    eventually("the node reloads", || cluster.log(1).find("reloaded the password"));
+    assert_eq!(over_tls(cluster.port(1), root.der(), b"")?, "+OK\r\n");
+    assert!(cluster.log(1).contains("skipping a damaged part"));
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! What a node tells its operator, and what it does not.
 
+mod loopback;
 mod troubles;
 
 use crate::client::Client;

@@ -1,0 +1,48 @@
+//! Reads the files of keys and passwords, and keeps a secret out of all messages if it was given in
+//! place of its file's name.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+/// It begins with dashes, so clap treats it like the text that it replaces.
+const HIDDEN_PEM: &str = "-----PEM text in place of a file name-----";
+
+/// Replaces PEM text in a value or in `--flag=value`. Every setting passes through here before it is
+/// parsed, so no error and no log line can repeat that text.
+pub(crate) fn hide_pem(word: OsString) -> OsString {
+    let text = word.to_string_lossy();
+
+    // PEM text also begins with dashes, and may contain `=`.
+    let is_flag = text.starts_with("--") && !text.starts_with("---");
+    let equals = text.find('=').filter(|_| is_flag);
+    let (flag, value) = text.split_at(equals.map_or(0, |at| at + 1));
+
+    let is_pem = value.contains("KEY-----") || value.contains("CERTIFICATE-----");
+    if is_pem && !Path::new(value).exists() { format!("{flag}{HIDDEN_PEM}").into() } else { word }
+}
+
+/// A PEM file without what editors add: byte order marks, the zeros of UTF-16, and spaces around lines.
+pub(crate) fn read_pem(flag: &str, file: &Path) -> Result<Vec<u8>, String> {
+    let bytes = read_secret(flag, file)?;
+    let ascii: Vec<u8> = bytes.iter().copied().filter(|byte| (1..128).contains(byte)).collect();
+
+    let lines = ascii.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
+    let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
+    Ok(quorate::tcp::tls::separate_pem(&lines.join(&b'\n')))
+}
+
+/// Reads a file, which the error calls "the `kind` file".
+pub(crate) fn read_secret(kind: &str, file: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(file).map_err(|error| match is_file_name(file) {
+        true => format!("cannot read the {kind} file {}: {error}", file.display()),
+        false => format!("cannot read the {kind} file: {error}. Give its path, not its content"),
+    })
+}
+
+/// A password or a key in base64 has no mark. So a value counts as a secret unless it exists, begins
+/// with a folder that exists, or has an extension such as `.pem`.
+fn is_file_name(value: &Path) -> bool {
+    // The root does not count, because base64 can begin with a slash.
+    let is_known = value.ancestors().any(|it| it != Path::new("/") && it.exists());
+    is_known || value.extension().is_some_and(|it| it.len() == 3)
+}

@@ -1,0 +1,183 @@
+//! No message holds a key or a password, wherever the operator has put it by mistake.
+
+use std::fs;
+use std::process::Command;
+
+use crate::access::certify_until;
+use crate::cluster::{Cluster, QUORATE, eventually, text};
+
+const PEM_FLAGS: [&str; 5] =
+    ["authority", "certificate", "key", "clients-certificate", "clients-key"];
+/// It is also valid TOML.
+const PASSWORD: &str = "correct-horse-battery=1";
+
+/// A node that has not started. Each of [`PEM_FLAGS`] has a valid file with the flag's name.
+struct SecretFiles {
+    cluster: Cluster,
+    certificate: String,
+    key: String,
+}
+
+impl SecretFiles {
+    fn new() -> SecretFiles {
+        let cluster = Cluster::plan_founding("secrets", &[1]);
+        let paths = certify_until(&cluster, "node-1.secrets.quorate", 2100);
+        let [certificate, key] = paths.map(|path| fs::read_to_string(path).unwrap());
+
+        let files = SecretFiles { cluster, certificate, key };
+        PEM_FLAGS.iter().for_each(|flag| files.repair(flag));
+        files
+    }
+
+    fn write(&self, name: &str, content: &str) {
+        fs::write(self.cluster.folder.path().join(name), content).unwrap();
+    }
+
+    fn repair(&self, flag: &str) {
+        self.write(flag, if flag.ends_with("key") { &self.key } else { &self.certificate });
+    }
+
+    fn malformed(&self) -> [String; 6] {
+        [
+            self.key.replace('\n', " "),
+            self.key.replace('\n', "\\n"),
+            self.key.replacen('\n', "", 1),
+            self.key[..150].to_owned(),
+            self.certificate.clone() + &self.key.replace('\n', ""),
+            PASSWORD.to_owned(),
+        ]
+    }
+
+    /// The key without its lines BEGIN and END.
+    fn base64(&self) -> String {
+        self.key.lines().filter(|line| !line.starts_with('-')).collect()
+    }
+
+    /// `quorate serve` with all settings in variables. It ends even if they are right, because it
+    /// cannot create its directory.
+    fn serve(&self) -> Command {
+        let mut command = Command::new(QUORATE);
+        command.arg("serve").current_dir(&self.cluster.folder);
+        command.env("QUORATE_ID", "1").env("QUORATE_MEMBERS", "1=127.0.0.1:0");
+        command.env("QUORATE_CLIENTS", "127.0.0.1:0").env("QUORATE_ADMIN", "127.0.0.1:0");
+        command.env("QUORATE_CLUSTER", "secrets").env("QUORATE_DATA", "key/data");
+        command.envs(PEM_FLAGS.map(|flag| (variable(flag), flag)));
+        command
+    }
+
+    /// What a command prints. It must fail, and print no secret.
+    fn error_of(&self, command: &mut Command) -> String {
+        let output = command.output().unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(matches!(output.status.code(), Some(1 | 2)), "{command:?}: {printed}");
+        self.assert_no_secret(&printed);
+        printed
+    }
+
+    fn assert_no_secret(&self, printed: &str) {
+        for secret in [&self.base64(), PASSWORD] {
+            for piece in secret.as_bytes().chunks_exact(12) {
+                let letters = str::from_utf8(piece).unwrap();
+                let numbers = format!("{piece:?}").replace(['[', ']'], "");
+                assert!(!printed.contains(letters) && !printed.contains(&numbers), "{printed}");
+            }
+        }
+    }
+}
+
+fn variable(flag: &str) -> String {
+    format!("QUORATE_{}", flag.to_uppercase().replace('-', "_"))
+}
+
+#[test]
+fn a_start_names_a_malformed_file_and_does_not_quote_it() {
+    let files = SecretFiles::new();
+    let wrong = files.cluster.folder.path().join("wrong-file");
+
+    for content in files.malformed() {
+        files.write("wrong-file", &content);
+        for flag in PEM_FLAGS.iter().chain(&["config"]) {
+            let error = files.error_of(files.serve().env(variable(flag), &wrong));
+            assert!(error.contains("wrong-file"), "{flag}: {error}");
+        }
+        files.error_of(files.serve().env("QUORATE_PASSWORD_FILE", &wrong));
+        files.error_of(files.serve().env("QUORATE_PASSWORD", &content));
+        files.error_of(&mut files.cluster.command(1, &["restore", text(&wrong)]));
+    }
+}
+
+#[test]
+fn a_reload_quotes_no_malformed_file() {
+    let mut files = SecretFiles::new();
+    files.write("password-file", PASSWORD);
+    for flag in PEM_FLAGS.iter().chain(&["password-file"]) {
+        let file = files.cluster.folder.path().join(flag);
+        files.cluster.add_arguments(1, &[&format!("--{flag}"), text(&file)]);
+    }
+    files.cluster.add_arguments(1, &["--log", "debug"]);
+    files.cluster.start(1);
+    eventually("the node runs", || files.cluster.log(1).find("the node runs"));
+
+    let count = |words: &str| files.cluster.log(1).matches(words).count();
+    let reloads = || count("reloaded the certificates") + count("cannot reload the certificates");
+    let reload = |flag: &str, content: &str| {
+        let before = reloads();
+        files.write(flag, content);
+        files.cluster.signal(1, "HUP");
+        eventually("the node has read all files", || (reloads() > before).then_some(()));
+    };
+    for flag in PEM_FLAGS {
+        files.malformed().iter().for_each(|content| reload(flag, content));
+        files.repair(flag);
+    }
+    reload("password-file", &files.key);
+
+    assert_eq!(count("cannot reload"), reloads());
+    files.assert_no_secret(&files.cluster.log(1));
+}
+
+#[test]
+fn pem_text_is_not_repeated_from_a_flag_a_variable_or_the_settings_file() {
+    let files = SecretFiles::new();
+    let others = ["password-file", "config", "cluster", "members", "admin", "id", "log"];
+    let json = format!("{:?}", files.key);
+
+    for value in [&files.key, &json, &(files.certificate.clone() + &files.key)] {
+        for flag in PEM_FLAGS.iter().chain(&others) {
+            files.error_of(files.serve().arg(format!("--{flag}")).arg(value));
+            files.error_of(files.serve().arg(format!("--{flag}={value}")));
+            files.error_of(files.serve().env(variable(flag), value));
+
+            files.write("settings", &format!("{flag} = {value:?}"));
+            files.error_of(files.serve().env_remove(variable(flag)).arg("--config=settings"));
+        }
+        files.error_of(&mut files.cluster.command(1, &["restore", value]));
+    }
+}
+
+#[test]
+fn a_missing_file_is_named_unless_its_name_may_be_the_secret() {
+    let files = SecretFiles::new();
+    let in_folder = files.cluster.folder.path().join("absent/file");
+
+    for flag in PEM_FLAGS.iter().chain(&["password-file"]) {
+        for secret in [PASSWORD, &files.base64(), &format!("/{PASSWORD}")] {
+            let error = files.error_of(files.serve().env(variable(flag), secret));
+            assert!(error.contains("not its content"), "{flag}: {error}");
+        }
+        for name in ["absent.pem", "./absent", text(&in_folder)] {
+            let error = files.error_of(files.serve().env(variable(flag), name));
+            assert!(error.contains(name), "{flag}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_file_whose_name_looks_like_pem_text_is_read() {
+    let mut cluster = Cluster::plan_founding("named", &[1]);
+    let file = cluster.folder.path().join("-----BEGIN PRIVATE KEY-----");
+    fs::write(&file, "word").unwrap();
+    cluster.add_arguments(1, &[&format!("--password-file={}", text(&file))]);
+    cluster.start_all();
+    crate::client::Client::new(cluster.port(1)).check(&[("PING", "-NOAUTH"), ("AUTH word", "+OK")]);
+}
