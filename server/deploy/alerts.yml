@@ -1,11 +1,12 @@
 # Alert rules for Prometheus. Scrape each cluster's nodes at --monitor, in a job whose name begins with "quorate".
-# docs/operate/recover.md has the remedies.
+# Scrape at least once a minute. docs/operate/recover.md has the remedies.
 groups:
   - name: quorate
     rules:
       - alert: QuorateNoLeader
         expr: sum by (job) (quorate_role{role="leader"}) == 0
-        for: 15s
+        # After a transfer, a whole scrape interval can pass until Prometheus sees the new leader.
+        for: 75s
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.job }} has no leader, so it serves no client" }
       - alert: QuorateNodeDown
@@ -34,15 +35,11 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} closes connections of clients: {{ $labels.reason }}" }
       - alert: QuorateCommandsUnanswered
-        expr: increase(quorate_unanswered_commands_total[1m]) > 0
-        for: 2m
+        # The range needs two scrapes. `for` is longer than the range, so one election raises nothing.
+        expr: increase(quorate_unanswered_commands_total[3m]) > 0
+        for: 4m
         labels: { severity: critical }
         annotations: { summary: "Clients of {{ $labels.instance }} get TRYAGAIN or UNKNOWN" }
-      - alert: QuorateDiskNearlyFull
-        expr: quorate_directory_free_bytes < 3 * quorate_data_bytes + 512 * 1024 * 1024
-        for: 5m
-        labels: { severity: critical }
-        annotations: { summary: "The disk of {{ $labels.instance }} has too little room for snapshots" }
       - alert: QuorateDiskTooSmall
         expr: quorate_disk_lacking_bytes > 0
         for: 1m
@@ -69,7 +66,8 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "The data of {{ $labels.instance }} nears --max-memory" }
       - alert: QuorateFrequentElections
-        expr: sum by (job) (increase(quorate_changes_of_role_total{to="leader"}[1h])) > 3
+        # An upgrade of three nodes can move the leader three times, which `increase` extrapolates to more.
+        expr: sum by (job) (increase(quorate_changes_of_role_total{to="leader"}[1h])) >= 4
         labels: { severity: warning }
         annotations: { summary: "The leader of {{ $labels.job }} changes often" }
       - alert: QuorateNodeBehind
@@ -80,7 +78,8 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} is more than two minutes behind" }
       - alert: QuorateSlowDisk
-        expr: histogram_quantile(0.99, rate(quorate_sync_seconds_bucket[5m])) > 0.1
+        # The threshold is the end of a bucket. Within a bucket, syncs of 60 ms would count as 102 ms.
+        expr: histogram_quantile(0.99, rate(quorate_sync_seconds_bucket[5m])) > 0.1024
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "The disk of {{ $labels.instance }} needs more than 100 ms for a sync" }
