@@ -89,15 +89,10 @@ campaign *ARGUMENTS:
     cargo build -p quorate-server -p quorate-campaign --locked
     target/debug/campaign {{ARGUMENTS}}
 
-# Hostile bytes for a minute each: from the network, and on the disk (nightly, and `cargo install cargo-fuzz`)
+# Hostile bytes for a minute each: from the network, and on the disk (nightly)
 [group('more tests')]
 fuzz:
-    cargo +nightly fuzz run packet -- -max_total_time=60
-    cargo +nightly fuzz run strangers -- -max_total_time=60
-    cargo +nightly fuzz run recovery -- -max_total_time=60 -len_control=0 -max_len=60
-    cargo +nightly fuzz run requests -- -max_total_time=60
-    cargo +nightly fuzz run backup -- -max_total_time=60
-    cargo +nightly fuzz run typed -- -max_total_time=60
+    .ci/fuzz
 
 # Undefined behaviour in what reads bytes and in what threads share (nightly, with miri): some minutes
 [group('more tests')]
