@@ -112,7 +112,8 @@
 //!
 //! A node that is full refuses new commands with [`ProposeError::Overloaded`]. Such a command was
 //! not applied, and the client can retry it. Plan twice the memory of your state machine, and 1 GiB
-//! more, for normal operation. A [`State`] needs three times its value, plus twice its snapshot.
+//! more, for normal operation. A [`State`] needs up to five times its value, plus twice its snapshot,
+//! and more under serde's `tag`, `untagged` or `flatten`: see `docs/embed/typed.md`.
 //! Faults and hostile input can use more, up to these limits:
 //!
 //! | In memory | At most, by default | Set by |

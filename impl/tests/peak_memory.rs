@@ -12,6 +12,7 @@ use quorate::tcp::{Addresses, ClusterId, Security};
 use quorate::{Begin, Builder, Command, Limits, Response, Site, State, StateMachine, TypedMachine};
 use quorate_spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
 use quorate_test_support::patience::eventually_async;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -202,8 +203,8 @@ impl State for Tables {
     }
 }
 
-/// The rule of `docs/embed/typed.md`.
-fn a_typed_value_needs_the_memory_that_the_manual_says() {
+/// These collections are so small that serde allocates each at once.
+fn a_small_typed_value_needs_three_copies_and_two_snapshots() {
     for (table, count) in [("texts", 2_000), ("list", 40_000), ("map", 20_000)] {
         let mut bytes = b"QTC1".to_vec();
         ciborium::into_writer(&(table, count), &mut bytes).expect("a vector accepts all bytes");
@@ -235,10 +236,93 @@ fn a_typed_value_needs_the_memory_that_the_manual_says() {
     }
 }
 
+/// A typed value whose command replaces it.
+#[derive(Clone, Serialize, Deserialize)]
+struct Shape<T>(Option<T>);
+
+impl<T> Default for Shape<T> {
+    fn default() -> Shape<T> {
+        Shape(None)
+    }
+}
+
+impl<T: Clone + Send + Sync + Serialize + DeserializeOwned + 'static> State for Shape<T> {
+    type Command = T;
+    type Answer = ();
+
+    fn apply(&mut self, value: T) {
+        // A clone has no spare capacity, which would raise the bound.
+        self.0 = Some(value.clone());
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(tag = "version")]
+enum Tagged<T> {
+    First { content: T },
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Flattened<T> {
+    #[serde(flatten)]
+    content: T,
+}
+
+/// Each collection is just so long that it grows once more while it is decoded.
+fn each_shape_needs_the_memory_that_the_manual_says() {
+    // The struct, three names and three values.
+    const ACCOUNT_ITEMS: usize = 7;
+
+    // serde reserves at most 1 MiB in advance. With large slots, few elements exceed that.
+    let map: HashMap<u64, Option<[u64; 30]>> = (0..7_169).map(|key| (key, None)).collect();
+    assert_bound("hash map of slots", map, 0);
+    assert_bound("list of slots", vec![None::<[u64; 31]>; 4_097], 0);
+
+    let count = 32_769;
+    assert_bound("tagged bytes", Tagged::First { content: vec![0_u8; count] }, count);
+
+    let count = 1_025;
+    let content = vec![Account::default(); count];
+    assert_bound("tagged structs", Tagged::First { content }, count * ACCOUNT_ITEMS);
+
+    let content: HashMap<_, _> =
+        (0..count).map(|it| (it.to_string(), Account::default())).collect();
+    assert_bound("flattened structs", Flattened { content }, count * (1 + ACCOUNT_ITEMS));
+}
+
+/// The rule of `docs/embed/typed.md`. serde buffers the items under `tag`, `untagged` and `flatten`.
+fn assert_bound<T: Serialize>(name: &str, content: T, buffered_items: usize)
+where
+    Shape<T>: State,
+{
+    let mut bytes = b"QTC1".to_vec();
+    ciborium::into_writer(&content, &mut bytes).expect("a vector accepts all bytes");
+    let mut snapshot = Vec::with_capacity(4 << 20);
+    let mut machine = TypedMachine::<Shape<T>>::default();
+
+    let before = PEAK.current_usage();
+    machine.apply(&[Command { id: EntryId::ZERO, bytes: &bytes }]);
+    let value = PEAK.current_usage() - before;
+
+    PEAK.reset_peak_usage();
+    machine.snapshot()(&mut snapshot).expect("the value can be stored");
+    let writing = PEAK.peak_usage() - before;
+
+    PEAK.reset_peak_usage();
+    machine.restore(&mut &snapshot[..]).expect("the snapshot is whole");
+    let restoring = PEAK.peak_usage() - before;
+
+    let bound = 5 * value + 2 * snapshot.len() + 128 * buffered_items;
+    let kib = [value, snapshot.len(), writing, restoring].map(|bytes| bytes >> 10);
+    println!("{name}: {kib:?}, and the bound is {}", bound >> 10);
+    assert!(writing.max(restoring) <= bound, "{name}: {kib:?}");
+}
+
 // There is only one test, because the count covers the whole process.
 #[tokio::test]
 async fn memory_is_bounded() {
     decoding_a_frame_takes_memory_in_proportion_to_its_length();
-    a_typed_value_needs_the_memory_that_the_manual_says();
+    a_small_typed_value_needs_three_copies_and_two_snapshots();
+    each_shape_needs_the_memory_that_the_manual_says();
     a_snapshot_is_written_sent_and_restored_in_a_few_mib().await;
 }
