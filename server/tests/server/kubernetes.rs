@@ -210,7 +210,7 @@ impl Pods {
                 if command.contains("quorate restore") {
                     assert_eq!(self.redis(0, &["del", "colour"]), "1");
                 }
-                let printed = self.shell(&command.replace("/tmp/", "in-the-pod-"));
+                let printed = self.shell(command);
                 assert!(is_as_shown(output, &printed), "{command} printed {printed}");
             }
             _ => panic!("the test cannot play {command}"),

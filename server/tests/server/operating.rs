@@ -35,6 +35,9 @@ const PAGES: [&str; 11] = [
     "operate/tls-and-passwords.md",
 ];
 
+/// Runs a command as the user of the systemd unit.
+const AS_SERVICE: &str = "runuser -u quorate -- ";
+
 /// The machines of the page, and what runs on each. Machine 0 runs `quorate dev`.
 struct Machines {
     folder: TempDir,
@@ -84,6 +87,24 @@ fn no_page_for_operators_has_commands_that_no_test_runs() {
         // `kubernetes.rs` runs that page.
         let is_run = PAGES.contains(&page.as_str()) || page == "operate/kubernetes.md";
         assert!(is_run || examples(&read(&page)).is_empty(), "add {page} to PAGES");
+    }
+}
+
+#[test]
+fn the_commands_keep_to_the_folder_and_the_user_of_the_systemd_unit() {
+    let unit = include_str!("../../deploy/quorate.service");
+    let setting = |name| unit.lines().find_map(|line| line.strip_prefix(name)).expect(name);
+    let writable = Path::new("/var/lib").join(setting("StateDirectory="));
+    assert_eq!(AS_SERVICE, format!("runuser -u {} -- ", setting("User=")));
+
+    for Example { command, .. } in examples(&PAGES.map(read).join("\n")) {
+        let data = command.split_whitespace().skip_while(|word| *word != "--data").nth(1);
+        let Some(data) = data.filter(|_| !command.starts_with("curl ")) else { continue };
+        assert!(Path::new(data).starts_with(&writable), "the unit cannot write there: {command}");
+
+        // The unit runs `serve`, and `recover` only reads. The node cannot read a file that root writes.
+        let harmless = ["quorate serve ", "quorate recover ", AS_SERVICE];
+        assert!(harmless.iter().any(|it| command.starts_with(it)), "wrong user: {command}");
     }
 }
 
@@ -195,6 +216,8 @@ impl Machines {
 
     /// The command, for a shell on this machine.
     fn shell(&self, command: &str, machine: u64) -> Command {
+        // Here the nodes run as the user of the test.
+        let command = command.trim_start_matches(AS_SERVICE);
         // Here the machines share their ports, so the usual addresses of a node need another host.
         let usual = |option: &str, port: u16| match command.contains(option) {
             true => String::new(),
@@ -210,7 +233,9 @@ impl Machines {
                 "rm -rf copy; cp -r /var/lib/quorate copy; {}",
                 command.replace("/var/lib/quorate", "copy")
             ),
-            ["quorate", _] => format!("{command}{}", usual("--admin", 8379)),
+            _ if command.starts_with("quorate ") || command.contains("| quorate ") => {
+                format!("set -o pipefail; export QUORATE_ADMIN=127.0.0.1:8379; {command}")
+            }
             ["cargo", _] => {
                 let dev = command.replace("cargo run --release -p quorate-server --", "quorate");
                 format!("exec {dev} --port 6379")
