@@ -97,7 +97,7 @@ enum ServerCommand {
 }
 
 fn main() -> ExitCode {
-    let arguments: Vec<_> = std::env::args_os().map(secrets::hide_pem).collect();
+    let arguments: Vec<_> = std::env::args_os().map(secrets::hide_secret).collect();
     // Only a node starts this command, so the help does not list it.
     if arguments.get(1).is_some_and(|command| command == script::worker::COMMAND) {
         return script::worker::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);

@@ -7,9 +7,9 @@ use std::path::Path;
 /// It begins with dashes, so clap treats it like the text that it replaces.
 const HIDDEN_PEM: &str = "-----PEM text in place of a file name-----";
 
-/// Replaces PEM text in a value or in `--flag=value`. Every setting passes through here before it is
-/// parsed, so no error and no log line can repeat that text.
-pub(crate) fn hide_pem(word: OsString) -> OsString {
+/// Replaces PEM text, or a Redis URL with a password, in a value or in `--flag=value`. Every setting
+/// passes through here before it is parsed, so no error and no log line can repeat that text.
+pub(crate) fn hide_secret(word: OsString) -> OsString {
     let text = word.to_string_lossy();
 
     // PEM text also begins with dashes, and may contain `=`.
@@ -18,7 +18,11 @@ pub(crate) fn hide_pem(word: OsString) -> OsString {
     let (flag, value) = text.split_at(equals.map_or(0, |at| at + 1));
 
     let is_pem = value.contains("KEY-----") || value.contains("CERTIFICATE-----");
-    if is_pem && !Path::new(value).exists() { format!("{flag}{HIDDEN_PEM}").into() } else { word }
+    let is_url = value.starts_with("redis") && value.contains("://") && value.contains('@');
+    let is_secret = (is_pem || is_url) && !Path::new(value).exists();
+
+    let substitute = if is_pem { HIDDEN_PEM } else { "redis://HOST:PORT" };
+    if is_secret { format!("{flag}{substitute}").into() } else { word }
 }
 
 /// A PEM file without what editors add: byte order marks, the zeros of UTF-16, and spaces around lines.
@@ -44,5 +48,5 @@ pub(crate) fn read_secret(kind: &str, file: &Path) -> Result<Vec<u8>, String> {
 fn is_file_name(value: &Path) -> bool {
     // The root does not count, because base64 can begin with a slash.
     let is_known = value.ancestors().any(|it| it != Path::new("/") && it.exists());
-    is_known || value.extension().is_some_and(|it| it.len() == 3)
+    is_known || value.extension().is_some_and(|it| it.len() == 3 || it == "toml")
 }

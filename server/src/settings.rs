@@ -11,7 +11,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use rustix::fs::{Access, access};
 use toml::de::{DeTable, DeValue};
 
-use crate::secrets::hide_pem;
+use crate::secrets::{hide_secret, read_secret};
 
 /// A wrong setting that shows only during the start. The program exits with 2, because a restart cannot help.
 #[derive(Debug, thiserror::Error)]
@@ -217,7 +217,7 @@ fn variable(flag: &str) -> Option<FlagSetting> {
     if flag == "port" && is_url {
         return None;
     }
-    Some(FlagSetting { source, values: vec![hide_pem(value)] })
+    Some(FlagSetting { source, values: vec![hide_secret(value)] })
 }
 
 /// The words for the command line, if the flag accepts these values.
@@ -255,8 +255,8 @@ fn check_value(name: &str, flag: &Arg, value: &OsStr) -> Result<(), String> {
 
 /// The settings of a file, by the names of their flags.
 fn read(file: &Path, definition: &Command) -> Result<BTreeMap<String, FlagSetting>, String> {
-    let text = std::fs::read_to_string(file)
-        .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    let bytes = read_secret("settings", file)?;
+    let text = String::from_utf8(bytes).map_err(|_| format!("{} is not UTF-8", file.display()))?;
     let at = |offset: usize| {
         let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
         format!("{}, line {line}", file.display())
@@ -289,7 +289,7 @@ fn read(file: &Path, definition: &Command) -> Result<BTreeMap<String, FlagSettin
         let Some(values) = texts(value.get_ref()) else {
             return Err(format!("{source}: `{name}` needs a string, a number or a list of these"));
         };
-        let values = values.into_iter().map(OsString::from).map(hide_pem).collect();
+        let values = values.into_iter().map(OsString::from).map(hide_secret).collect();
         let setting = FlagSetting { source: source.clone(), values };
         if settings.insert(name.clone(), setting).is_some() {
             return Err(format!("{source}: `{name}` is set twice"));

@@ -156,16 +156,28 @@ fn pem_text_is_not_repeated_from_a_flag_a_variable_or_the_settings_file() {
 }
 
 #[test]
+fn the_password_of_a_redis_url_is_not_repeated() {
+    let files = SecretFiles::new();
+    let url = format!("rediss://:{PASSWORD}@127.0.0.1:0");
+
+    for flag in ["admin", "clients"] {
+        let error = files.error_of(files.serve().arg(format!("--{flag}")).arg(&url));
+        assert!(error.contains("write HOST:PORT"), "{error}");
+        files.error_of(files.serve().env(variable(flag), &url));
+    }
+}
+
+#[test]
 fn a_missing_file_is_named_unless_its_name_may_be_the_secret() {
     let files = SecretFiles::new();
     let in_folder = files.cluster.folder.path().join("absent/file");
 
-    for flag in PEM_FLAGS.iter().chain(&["password-file"]) {
+    for flag in PEM_FLAGS.iter().chain(&["password-file", "config"]) {
         for secret in [PASSWORD, &files.base64(), &format!("/{PASSWORD}")] {
             let error = files.error_of(files.serve().env(variable(flag), secret));
             assert!(error.contains("not its content"), "{flag}: {error}");
         }
-        for name in ["absent.pem", "./absent", text(&in_folder)] {
+        for name in ["absent.pem", "absent.toml", "./absent", text(&in_folder)] {
             let error = files.error_of(files.serve().env(variable(flag), name));
             assert!(error.contains(name), "{flag}: {error}");
         }
