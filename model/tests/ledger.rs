@@ -111,7 +111,7 @@ fn the_readme_has_the_recorded_bounds_of_quorum_intersection() {
     for bounds in [
         "`remove`, `replace`",
         "up to 5 servers, 2 terms and 1 message in flight",
-        "5 servers, 3 terms, 1 crash, 1 command, 1 membership change",
+        "5 servers, 3 terms, 1 crash, 1 command, 2 membership changes",
         "snapshots, transfers",
     ] {
         assert!(row.contains(bounds), "CLAIMS.md lacks \"{bounds}\": {row}");
