@@ -19,7 +19,10 @@ use crate::common::WATCH;
 const CLUSTERS: [(&str, &[&str]); 8] = [
     ("--voters 2 --led --late-messages 1 --reads 1", &[]),
     ("--voters 2 --led --late-messages 1 --transfers 1", &[]),
-    ("--voters 2 --led --late-messages 1 --lease", &["TruncatesAlways"]),
+    (
+        "--voters 2 --led --late-messages 1 --lease",
+        &["VotesInsidePromise", "PreVotesInsidePromise", "TruncatesAlways"],
+    ),
     ("--voters 2 --led --late-messages 1 --change 1", &[]),
     ("--voters 2 --led --late-messages 1 --snapshots 1", &[]),
     ("--voters 2 --led --late-messages 1 --crashes 1", &[]),
