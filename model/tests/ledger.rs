@@ -109,8 +109,8 @@ fn the_readme_has_the_recorded_bounds_of_quorum_intersection() {
     let row = text.split("\n\n**").find(|it| it.starts_with("Quorum intersection**"));
     let row = row.expect("it is a main claim");
     for bounds in [
-        "`remove`, `replace`",
-        "up to 5 servers, 2 terms and 1 message in flight",
+        "`eight`, `transfer`, `remove`, `replace`, `add`, `swap`, `demote`, `compact`, `reload`",
+        "up to 5 servers, 3 terms and 1 message in flight",
         "5 servers, 3 terms, 1 crash, 1 command, 1 membership change",
         "snapshots, transfers",
     ] {

@@ -37,6 +37,7 @@ break_rules! {
         Sound.hard_state_to_write(before, after).map(|it| HardState { voted_for: None, ..it });
     needs(pledge: Pledge, unwritten: Unwritten) -> WriteId = WriteId::NONE;
     counts_vote(granted_in: Term, current: Term) -> Permit = Ok(());
+    is_addressed(to: NodeId, id: NodeId) -> Permit = Ok(());
     claims_handover(told: bool) -> bool = true;
     lease_survives(transferring: bool, handed_over: bool) -> Permit = Ok(());
     promise_on_restart(now: Instant, timeout: Duration) -> Instant = now;
@@ -244,6 +245,21 @@ fn a_write_names_what_it_makes_durable_and_a_crash_the_vote_that_it_loses() {
 }
 
 #[test]
+fn two_leaders_lead_back_to_the_disk_that_their_voter_lost() {
+    let mut run = Run::start("wipe", "is_addressed");
+    for candidate in ["n0", "n1"] {
+        run.take(&format!("{candidate} times out"));
+        run.exchange(candidate, "n2");
+    }
+
+    run.exchange("n0", "n2");
+    assert_says(&run.take("n2 loses its disk"), &["n2 loses term 1 and its vote for n0"]);
+
+    run.exchange("n1", "n2");
+    assert_says(&run.story("ElectionSafety"), &["n2 lost its disk, and voted for both"]);
+}
+
+#[test]
 fn a_stale_read_shows_its_round_and_its_answer() {
     let mut run = Run::elected("round_of_read");
     run.exchange("n0", "n1");
@@ -327,7 +343,10 @@ fn a_refusal_shows_its_hint_and_a_snapshot_its_last_entry() {
 
 #[test]
 fn prop_no_step_of_the_sound_rules_is_blamed() {
-    for scenario in ["walk3", "walk5", "race3", "race5", "lease", "remove", "twice", "five"] {
+    let walks = ["walk3", "walk5", "race3", "race5"];
+    let searches = ["lease", "remove", "twice", "five", "wipe", "handover", "join", "alone"];
+
+    for scenario in walks.into_iter().chain(searches) {
         let mut run = Run::start(scenario, "");
         for seed in 0..40 {
             assert_eq!(run.wander(seed), None, "{scenario}, seed {seed}: {:#?}", run.lines);

@@ -115,6 +115,23 @@ fn the_page_hides_the_search_button_and_the_lists_that_say_safety_holds_off_the_
 }
 
 #[test]
+fn the_page_has_words_for_a_lost_disk_a_handover_and_a_snapshot_with_new_voters() {
+    let pages: [(&str, &[&str]); 3] = [
+        ("wipe LostVoterAsked", &["loses its disk", "class='crash'", "its former id"]),
+        ("transfer HandoverGivenUp", &["begins to hand over to n1", "gives up its handover to n1"]),
+        ("reload ChangeReloaded", &["takes a snapshot", "now has the voters {n0}", "crashes"]),
+    ];
+
+    for (arguments, words) in pages {
+        let explorer = Explorer::open(ACTORS, arguments);
+        let page = explorer.shown(&explorer.path);
+
+        assert_says(&page, words);
+        assert!(!page.contains("BREAKS A RULE"), "{page}");
+    }
+}
+
+#[test]
 fn the_phantom_leader_opens_in_the_explorer() {
     let explorer = Explorer::open(PHANTOM, "LongLease");
     assert_says(&explorer.get("/.status"), &[&format!(r#""Linearizable","{}""#, explorer.path)]);

@@ -126,6 +126,35 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
 }
 
 #[test]
+fn a_leader_that_believes_an_acknowledgement_is_not_blamed() {
+    for arguments in ["unsynced AcksBeforeDurable", "snapshot DropsMatchingLog"] {
+        let (_, scenario) = check(arguments);
+        let steps = scenario["run"]["steps"].as_array().expect("a list");
+
+        let lines = steps.iter().filter_map(Value::as_str);
+        let blamed = Vec::from_iter(lines.filter(|line| line.contains("BREAKS A RULE")));
+        assert!(blamed.len() == 1 && !blamed[0].starts_with("n0"), "{arguments}: {blamed:#?}");
+    }
+}
+
+#[test]
+fn the_bounds_name_the_steps_that_they_leave_out() {
+    let (text, fits) = printed(&run("wipe eight --terms 1 -v"));
+    assert!(fits, "{text}");
+
+    for limit in [
+        "1 message in flight. A step that sends more is left out.",
+        "the removal of two servers never commits",
+        "every timeout has passed by the next step",
+        "a request takes every entry that is due",
+        "A request has at most 1 entry.",
+        "A crash destroys the disk",
+    ] {
+        assert!(text.contains(limit), "{limit}: {text}");
+    }
+}
+
+#[test]
 fn disjoint_quorums_are_named_after_one_step() {
     let (_, scenario) = check("shrink NoJointConsensus QuorumIntersection");
     assert_eq!(scenario["run"]["steps"].as_array().map(Vec::len), Some(1));

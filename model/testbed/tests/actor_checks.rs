@@ -52,10 +52,14 @@ fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
     for scenario in recorded["scenarios"].as_array().expect("a list") {
         let name = scenario["name"].as_str().expect("a text");
         for (property, bugs) in own_bugs {
-            // `snapshot` has no rival, and `read` has no lease.
             let bugs = match (name, property) {
+                // These have no rival.
                 ("snapshot", "CommitSurvives") => &[Bug::DropsMatchingLog],
-                ("read", "NoStaleRead") => &[Bug::ReadsUnconfirmed],
+                ("gap", "CommitSurvives") => &[Bug::AcksBeforeDurable],
+                // These have no lease.
+                ("read" | "reread", "NoStaleRead") => &[Bug::ReadsUnconfirmed],
+                // Only one server campaigns at a time.
+                ("eight", "ElectionSafety") => &[Bug::NoJointConsensus],
                 _ => bugs,
             };
 
@@ -149,9 +153,29 @@ fn symmetry_loses_no_class_of_states_with_slow_disks_snapshots_or_reads() {
 }
 
 #[test]
+fn symmetry_loses_no_class_of_states_with_lost_disks_handovers_or_new_servers() {
+    for name in ["wipe", "handover", "even", "add", "join", "reload"] {
+        assert_loses_no_class_of_states(named(name));
+    }
+}
+
+#[test]
 #[ignore = "slow: .ci/long actor-scenarios"]
 fn symmetry_loses_no_class_of_states_in_larger_scenarios() {
     for name in ["blackout", "command", "lease", "third", "remove", "twice", "five", "replace"] {
         assert_loses_no_class_of_states(named(name));
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/long actor-scenarios"]
+fn symmetry_loses_no_class_of_states_with_rarer_steps() {
+    for name in ["repeat", "gap", "swap", "demote", "install", "reread", "expire"] {
+        assert_loses_no_class_of_states(named(name));
+    }
+
+    // Each server has a part of its own in these, and no crash or read is counted.
+    for name in ["late", "eight", "transfer", "alone", "compact"] {
+        assert_eq!(compare_with_plain_search(named(name)), 0, "{name}");
     }
 }

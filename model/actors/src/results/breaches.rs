@@ -5,9 +5,7 @@
 
 use quorate_spec::{Body, Configuration, Durable, Index, Instant, Kind, Message, NodeId, RoleName};
 
-use super::change::{
-    Change, acknowledged, entry_at, extra_entries, memory, progress, progresses, server,
-};
+use super::change::{Change, acknowledged, entry_at, extra_entries, memory, progress, progresses};
 use super::labels::{lasting, lease, surplus, voters};
 use crate::actor::node_id;
 use crate::{Group, Msg, Scenario, Server};
@@ -305,25 +303,18 @@ fn snapshot(change: &Change, found: &mut Vec<String>) {
 
 /// A leader counts only what a peer has answered in its term (thesis §3.5, §6.4).
 fn counts(change: &Change, found: &mut Vec<String>) {
-    let leader = &change.new.node;
     for (&peer, now) in progresses(change.new) {
         let earlier = progress(change.old, peer);
         let answer = change.answer_of(peer);
 
+        // A leader cannot see its peer's disk, so it is right to believe a false acknowledgement.
         let index = now.match_index;
-        if index > earlier.map_or(Index::ZERO, |it| it.match_index) {
-            let disk = &server(change.after, peer).disk;
-            // A later leader may have replaced an entry that the peer has rightly acknowledged.
-            let is_lacking = disk.hard_state.current_term <= leader.current_term()
-                && entry_at(leader.log(), index).is_some_and(|entry| !disk.log.covers(entry));
-
-            if answer.and_then(|it| acknowledged(&it.body)) < Some(index) {
-                found.push(format!(
-                    "counts {peer:?} up to {index} without such an acknowledgement in its term"
-                ));
-            } else if is_lacking {
-                found.push(format!("counts {peer:?} for entry {index}, which that disk lacks"));
-            }
+        let has_risen = index > earlier.map_or(Index::ZERO, |it| it.match_index);
+        let is_acknowledged = answer.and_then(|it| acknowledged(&it.body)) >= Some(index);
+        if has_risen && !is_acknowledged {
+            found.push(format!(
+                "counts {peer:?} up to {index} without such an acknowledgement in its term"
+            ));
         }
 
         let heard = earlier.map(|it| it.heard).unwrap_or_default();

@@ -57,6 +57,10 @@ impl<'a> Change<'a> {
     /// Whether the server is now as it would be after a crash. A clock's tick at an idle follower
     /// looks the same, but such a server has nothing to lose.
     pub(super) fn is_restart(&self) -> bool {
+        if self.new.past.has_lost_disk && !self.old.past.has_lost_disk {
+            return true;
+        }
+
         let node = &self.new.node;
         let is_quiet = self.received.is_none() && self.sent.is_empty();
         let is_fresh = *node.role() == Role::Follower { leader: None }

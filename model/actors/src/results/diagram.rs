@@ -140,7 +140,7 @@ impl Drawing<'_> {
             _ => step.sentence(),
         };
         let colour = match step {
-            Step::Cluster(Timeout(_, Timer::Crash)) => ALARM,
+            Step::Cluster(Timeout(_, Timer::Crash | Timer::LoseDisk)) => ALARM,
             Step::Cluster(_) => PLAIN,
             Step::Client(..) => BRIGHT,
         };
@@ -209,7 +209,7 @@ impl Drawing<'_> {
                 self.departure(Envelope { src: *src, dst: *dst, msg }),
                 column_of(*src).midpoint(column_of(*dst))
             ),
-            Timeout(id, Timer::Crash) => format!(
+            Timeout(id, Timer::Crash | Timer::LoseDisk) => format!(
                 "<path class='crash' d='M{} {y} m-7 -7 l14 14 m0 -14 l-14 14' stroke='{ALARM}' \
                  stroke-width='3'/>",
                 column_of(*id)

@@ -171,6 +171,8 @@ fn double_vote(run: &Steps, voter: NodeId, candidates: [NodeId; 2], term: Term) 
     let votes = format!("voted for both, {} and {}", when(steps[0]), when(steps[1]));
     if (steps[0]..steps[1]).any(|step| fires(run, step, voter, Timer::Crash)) {
         format!("{voter:?} crashed, and {votes}")
+    } else if (steps[0]..steps[1]).any(|step| fires(run, step, voter, Timer::LoseDisk)) {
+        format!("{voter:?} lost its disk, and {votes}")
     } else {
         format!("{voter:?} {votes}")
     }
