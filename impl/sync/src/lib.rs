@@ -1,4 +1,4 @@
-//! The data structures that a node's threads share, without tokio.
+//! The shared data structures of a node that loom tests. They do not use tokio.
 //!
 //! * [`Published`]: the part of the node's state that readers on any thread may use.
 //! * [`queue`]: the queue from the owner of a node to its writer thread.

@@ -135,6 +135,24 @@ fn all_woken_readers_get_the_value_before_the_next_write() {
 }
 
 #[test]
+fn a_waiting_read_that_moves_to_another_task_wakes_that_task() {
+    holds("moved read", None, 2, || {
+        let value = Arc::new(ValueLock::default());
+        let reader = value.write(|number| {
+            // A read that kept this first waker would leave its new task asleep.
+            let read = waiting_read(&value, Waker::noop());
+            let reader = thread::spawn(move || run(read));
+
+            thread::yield_now();
+            *number = 1;
+            reader
+        });
+
+        assert_eq!(reader.join().expect("it does not panic"), 1);
+    });
+}
+
+#[test]
 fn a_read_that_is_dropped_during_the_release_delays_no_write() {
     holds("dropped at the release", None, 2, || {
         TIMEOUTS_COME.set(false);
