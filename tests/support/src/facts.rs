@@ -1,5 +1,5 @@
-//! Compares a program with what its releases offered. The tests of `quorate`, `quorate-model` and
-//! `quorate-upgrade` each have a file `interface.txt` with one fact on each line.
+//! Compares a program with what its releases offered. The tests of each program have a file
+//! `interface.txt` with one fact on each line.
 
 use std::collections::BTreeSet;
 use std::fs;
