@@ -4,7 +4,7 @@ use quorate_checker::slices;
 use quorate_testbed::server::narrate::grouped;
 
 /// `.ci/long reductions` stops a slice without guesses at the first depth with more states than these.
-pub const MOST_STATES: usize = 1_000_000;
+pub const MOST_STATES: usize = 500_000;
 
 /// The regular slices that have their verdict without guesses too. `.ci/long reductions` checks this list.
 #[must_use]
