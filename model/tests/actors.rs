@@ -148,7 +148,7 @@ fn record_the_tours() {
             (property.condition)(it, &it.state(state)) == mutation.is_none()
         };
         let way = shortest_to(&model, &ends, usize::MAX).expect(shows);
-        let steps = way.route(&model.init_states(), |it| model.next_steps(it)).expect(shows);
+        let steps = way.route(&model.numbered_initials(), |it| model.next_steps(it)).expect(shows);
         let mutant = mutation.map(|it| it.name().to_owned());
         let tour = Tour { slice: "actors".to_owned(), mutant, shows: shows.to_owned(), steps };
         serde_json::to_string(&tour).expect("a tour is JSON")
@@ -186,8 +186,9 @@ fn a_mutant_of_each_feature_fails_with_a_trace() {
         let sound = Actors::new(slice, Guards::sound());
         let mut actions = way.actions().into_iter();
         // The mutant's initial state may break a claim already: its leader has a lease.
-        let start = model.init_states().iter().position(|state| *state == way.initial);
-        let initial = sound.init_states().swap_remove(start.expect("the trace is the model's"));
+        let start = model.numbered_initials().iter().position(|state| *state == way.initial);
+        let initial =
+            sound.numbered_initials().swap_remove(start.expect("the trace is the model's"));
         let end = actions.try_fold(initial, |state, action| sound.next_state(&state, action));
         let false_claims = |end| sound.raft.false_claims(&sound.cluster(&end));
         assert!(end.is_none_or(|end| false_claims(end).is_empty()), "{}", mutation.name());

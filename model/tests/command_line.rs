@@ -214,9 +214,3 @@ fn the_error_without_a_command_names_every_command_of_the_help() {
     let error = refusal(&[]);
     assert!(commands.iter().all(|command| error.contains(command)), "{error}");
 }
-
-#[test]
-fn the_error_about_staterights_limits_names_both() {
-    let error = refusal(&["check", "--voters", "2", "--stateright", "--max-states", "9"]);
-    assert!(error.contains("only --time-limit and --memory:"), "{error}");
-}

@@ -117,7 +117,7 @@ fn nonsense_in_flags_is_refused_before_anything_runs() {
         ("--only none", "nothing is left to check"),
         ("--quorum 2 --mutant HalfIsAQuorum", "quorums of their own"),
         ("--actors --snapshots 1", "but no snapshots"),
-        ("--actors --simulate", "only a time limit"),
+        ("--actors --simulate", "only --time-limit and --memory"),
         ("--all --voters 2", "apply to one cluster"),
         ("lease --crashes 1", "apply to one slice"),
         ("--seed 1", "--simulate"),
