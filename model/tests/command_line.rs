@@ -22,8 +22,9 @@ fn a_wrong_argument_gives_one_clear_line() {
     assert!(refusal(&["check", "--thread", "2"]).contains("'--threads'"));
     assert!(refusal(&["chekc"]).contains("'check'"));
     assert!(
-        refusal(&[])
-            .contains("check, list, mutants, claims, coverage, proof, explore, lab or math")
+        refusal(&[]).contains(
+            "check, list, mutants, claims, record, coverage, proof, explore, lab or math"
+        )
     );
 }
 
