@@ -59,7 +59,7 @@ pub fn plain_trace(model: &SliceModel, path: &[State]) -> Option<Trace> {
     trace_along(path, model.numbered_initials(), |it| model.plain_steps(it), stored, is_tick)
 }
 
-/// The trace whose states are stored as those of the path, from the first initial state that has one.
+/// Finds a real run along this path of stored states. It tries the initial states in order.
 pub(crate) fn trace_along<A: Clone, S: Clone + PartialEq>(
     path: &[State],
     initial: Vec<S>,

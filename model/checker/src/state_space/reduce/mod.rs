@@ -6,7 +6,7 @@
 //! | file | what it does | kind | switch in `Slice` |
 //! |---|---|---|---|
 //! | `dead_messages`, `late_messages` | drop or shorten messages, if `delivery` confirms it | guess | `reduced` |
-//! | `read_rounds` | renumbers rounds of reads | exact | `renumbers` |
+//! | `read_rounds` | renumbers rounds of reads | guess, which no flag switches off | `renumbers` |
 //! | `unused` | forgets spent votes and past terms | guess | `forgets` |
 //! | `old_times` | forgets times on which no lease should depend | guess | `forgets` |
 //! | `symmetry` | gives the servers canonical names | exact | `symmetric` |

@@ -1,10 +1,10 @@
 //! Renumbers each leader's rounds of reads, so that states no longer distinguish the rounds before its
 //! oldest waiting read. A follower can forward one read again and again, so a search needs this to end.
 //!
-//! **Why no violation is lost.** A step only asks whether a round is at least that of a waiting read.
+//! **This is a guess.** A correct leader only asks whether a reply's round has reached a waiting read's round.
 //! `prop_a_step_commutes_with_renumbering_read_rounds` in `spec/tests/commuting_laws.rs` tests that for one
-//! server. A user's rule or invariant may ask more, so for those this reduction counts as a guess. A mutant
-//! that counts a round of an earlier term compares two numberings, so its paths need not be real runs.
+//! server. A user's code may use the numbers themselves, so its cluster is searched again with real numbers.
+//! A mutant may count a round of an earlier term, so its paths need not be real runs.
 
 use quorate_spec::{Kind, Message, NodeId};
 
