@@ -1,16 +1,14 @@
 //! Trace files at the edges of their format.
 
-use quorate_lab::simulation::{FailedRun, Findings, SimulationTrace};
+use quorate_lab::simulation::{FailedRun, Findings, replay};
 
 #[test]
-fn a_trace_with_too_many_servers_is_refused_with_its_line() {
-    let parse = |servers| SimulationTrace::parse(&format!("partition 0 1 0\nservers {servers}"));
-    assert!(parse(31).is_ok());
+fn a_trace_may_have_more_servers_than_a_number_has_bits() {
+    let trace = "scenario Membership\nservers 65\nchange-members 0 5 7\npartition 0 1 0";
+    let story = replay(trace).expect("it is a trace");
 
-    for servers in [32, 65] {
-        let error = parse(servers).expect_err("the trace has too many servers").to_string();
-        assert!(error.starts_with("line 2:") && error.ends_with("1 to 31 servers"), "{error}");
-    }
+    // Only n0 has its bit, so its links are cut in both directions.
+    assert_eq!(story.iter().map(|(_, state)| state.cuts.len()).max(), Some(2 * 64));
 }
 
 #[test]

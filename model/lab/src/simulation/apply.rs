@@ -44,7 +44,7 @@ impl SimulatedCluster {
             Verb::Isolate => self.isolate(who, 1 + size % 3),
             Verb::Partition => {
                 // Each server has one bit of `size`.
-                let side = |server: usize| size >> server & 1;
+                let side = |server: usize| bits_from(size, server) & 1;
                 self.cut(|from, to| side(from) != side(to));
             }
             Verb::Heal => self.heal(link),
@@ -193,9 +193,9 @@ impl SimulatedCluster {
     fn change_members(&mut self, start: usize, size: usize, draw: usize) {
         let mut target = Target { voters: Default::default(), learners: Default::default() };
         for id in 0..self.servers.len() {
-            if (size >> id) & 1 == 1 {
+            if bits_from(size, id) & 1 == 1 {
                 target.voters.insert(NodeId(id as u64));
-            } else if (draw >> id) & 0b111 == 0b111 {
+            } else if bits_from(draw, id) & 0b111 == 0b111 {
                 target.learners.insert(NodeId(id as u64));
             }
         }
@@ -337,4 +337,9 @@ fn span(size: usize) -> Duration {
     let long = size.is_multiple_of(8);
     let scale = if long { PARAMS.election_timeout } else { PARAMS.heartbeat_interval };
     Duration(size as u64 / 8 % (scale.0 * 3 / 2))
+}
+
+/// The bits of a step's number from this server's position on. Servers beyond its last bit get zeros.
+fn bits_from(number: usize, server: usize) -> usize {
+    number.unbounded_shr(server as u32)
 }

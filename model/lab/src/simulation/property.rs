@@ -152,7 +152,8 @@ impl Scenario {
 /// The cluster of a run, its rules, and the findings that end the run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Setup {
-    /// The number of servers.
+    /// The number of servers. At most 31 may be voters, because the claims about quorums count the
+    /// subsets of the voters in 32 bits. With more, a run panics or does not check those claims.
     pub servers: usize,
     /// The subject of the run.
     pub scenario: Scenario,

@@ -36,6 +36,7 @@ pub struct ClusterState {
 
 /// Replays a trace file up to the first finding that ends it. Returns a sentence and the cluster
 /// after it, for the start and for each event. Events that only advance clocks are omitted.
+/// The limit of [`Setup::servers`] applies.
 ///
 /// # Errors
 /// If the text is not a trace file.

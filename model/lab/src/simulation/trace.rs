@@ -18,9 +18,6 @@ use super::finding::Watch;
 use super::property::{Scenario, Setup};
 use super::step::{TraceStep, Verb};
 
-/// The claims about quorums count the subsets of the voters in 32 bits.
-const MOST_SERVERS: usize = 31;
-
 /// The steps of a run.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SimulationTrace(pub Vec<TraceStep>);
@@ -29,8 +26,7 @@ pub struct SimulationTrace(pub Vec<TraceStep>);
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "line {line}: this is no line of a trace. Those have a verb with three numbers, or scenario, \
-     servers, mutant or finds with a known name, or a comment after #. A trace has 1 to {} servers",
-    MOST_SERVERS
+     servers, mutant or finds with a known name, or a comment after #"
 )]
 pub struct TraceError {
     /// The number of the line that was not understood, counted from 1.
@@ -77,10 +73,7 @@ fn read_line(words: &[&str], setup: &mut Setup, steps: &mut Vec<TraceStep>) -> O
             let named = |scenario: &Scenario| format!("{scenario:?}") == *name;
             setup.scenario = Scenario::ALL.into_iter().find(named)?;
         }
-        ["servers", count] => {
-            setup.servers =
-                count.parse().ok().filter(|count| (1..=MOST_SERVERS).contains(count))?;
-        }
+        ["servers", count] => setup.servers = count.parse().ok().filter(|count| *count > 0)?,
         ["mutant", name] => setup.mutation = Some(Mutation::named(name)?),
         ["finds", name] => setup.watch = Watch::Only(claim_named(name)?),
         [word, who, size, draw] => steps.push(TraceStep {
