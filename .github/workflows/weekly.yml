@@ -24,6 +24,8 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
+      # Otherwise the container would not see the loop devices that the campaign's disks create.
+      volumes: ["/dev:/dev"]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -39,3 +41,9 @@ jobs:
       - run: .ci/long "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
+      - name: Keep the logs of a failed campaign's nodes
+        if: failure() && matrix.stage == 'campaign'
+        uses: actions/upload-artifact@v4
+        with:
+          name: campaign
+          path: /tmp/quorate-campaign-*/*.log
