@@ -100,7 +100,7 @@ miri:
     MIRIFLAGS=-Zmiri-many-seeds=0..16 cargo +nightly miri test -p quorate-sync --lib --target-dir target/miri
     QUICKCHECK_TESTS=3 PROPTEST_CASES=3 MIRIFLAGS=-Zmiri-disable-isolation cargo +nightly miri test -p quorate --lib --target-dir target/miri -- codec disk::format:: durable_marker:: record:: envelope letter laws:: tcp::frame
 
-# The benchmarks of docs/reference/measurements.md, except `restart`, `waits`, `search` and TLS, one after the other
+# Most benchmarks of docs/reference/measurements.md, and those of the log and the transport, one after the other
 [group('benchmarks')]
 measure: (bench "--seconds" "1") (bench "--scrub") failover catch-up far (scale "100000" "1000000") compare peers
     cargo bench -p quorate-spec --bench round
