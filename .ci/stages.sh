@@ -41,7 +41,8 @@ together() {
             tail -n 80 "$log"
         fi
     done
-    grep -hE '^== .* (took|FAILED)' "${logs[@]}" || true
+    # Some tools print bytes that are not text.
+    grep -ahE '^== .* (took|FAILED)' "${logs[@]}" || true
     echo "== all stages took $SECONDS s"
     return $status
 }
