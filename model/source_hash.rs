@@ -25,6 +25,7 @@ const UNHASHED: &[&str] = &[
     "checker/search/progress.rs",
     "checker/search/whole.rs",
     "checker/state_space/render.rs",
+    "spec/property/entry/guards.rs",
     "testbed/rules/exempt.rs",
     "testbed/rules/mutants.rs",
     "testbed/rules/spec_functions.rs",

@@ -11,7 +11,7 @@ use quorate_testbed::rules::released::Release;
 use quorate_testbed::server::narrate::joined;
 
 use super::link;
-use super::proof_guards::meaning;
+use super::meaning;
 use super::slice::verdicts;
 use super::story::{self, StepStory};
 use super::walk::{ClaimView, MutantView, PageHeader, Walk};

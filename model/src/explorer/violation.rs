@@ -12,7 +12,7 @@ use quorate_spec::{
 };
 use quorate_testbed::server::narrate::{self, configuration, message};
 
-use super::proof_guards::meaning;
+use super::meaning;
 
 /// No node puts more entries into one request. The checks visit each of them.
 const MOST_ENTRIES: u64 = 1 << 26;

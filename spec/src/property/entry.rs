@@ -1,7 +1,11 @@
 //! The table of claims: what each claim says, where it is decided, which code it constrains, and
 //! what a cluster needs so that the claim can fail there.
 
+mod guards;
+
 use core::fmt;
+
+pub use guards::guard_sentence;
 
 use crate::property::added::AddedClaim;
 use crate::property::claim::Claim;

@@ -1,47 +1,61 @@
-//! Says in words what each check of the claim Refines demands.
+//! The table of the proof's guards: what each check of the claim Refines demands, in words.
 
-/// What a step has to keep, for the name that Refines gives to its failure.
+use crate::property::refines::Broken;
+
+/// The rule behind the name that Refines gives to a failure. `None` for any other name.
 #[must_use]
-pub fn meaning(guard: &str) -> Option<&'static str> {
-    MEANINGS.iter().find(|(name, _)| *name == guard).map(|(_, meaning)| *meaning)
+pub fn guard_sentence(guard: &str) -> Option<&'static str> {
+    SENTENCES.iter().find(|(name, _)| *name == guard).map(|(_, sentence)| *sentence)
 }
 
-const MEANINGS: &[(&str, &str)] = &[
+const SENTENCES: &[(Broken, &str)] = &[
     ("Drift", "A lease ends no later than any promise behind it, for all clocks within the bound."),
     ("acknowledged", "A follower acknowledges only what the leader's request has confirmed."),
     ("adopts_term", "A request for a pre-vote changes no term."),
-    ("become_candidate", "A server raises its term by itself only by one, and votes for itself."),
+    (
+        "become_candidate",
+        "A server changes its term only to that of a later message, or to the next term as a candidate that votes for itself.",
+    ),
     (
         "claims_handover",
-        "Only a server that its leader has told to campaign claims to be the heir.",
+        "A candidate claims a handover only if its leader has sent it a TimeoutNow.",
     ),
     ("commit on disk", "After a restart, only the entries in the snapshot count as committed."),
     ("committed entries stay", "A server never replaces an entry that it knows to be committed."),
     ("confirms", "An answer confirms only the request that it answers, in that request's term."),
     ("confirms_round", "A leader answers a read only after a quorum has confirmed it."),
-    ("conflicts", "A log changes only by a leader's entries, from the first one that it lacks."),
+    (
+        "conflicts",
+        "Only a leader creates entries. Any other server takes a leader's entries and snapshots exactly as they were sent, and truncates only where they contradict its log.",
+    ),
     ("counts_answer", "A leader counts only what a follower has acknowledged in this term."),
     ("counts_pre_vote", "A pre-vote counts only in the term and the round that asked for it."),
     ("counts_vote", "A candidate counts only votes that it has received in this term."),
-    ("enter_joint", "The quorums of a new configuration meet the quorums of the previous one."),
+    ("enter_joint", "Each quorum of a new configuration overlaps each quorum of the previous one."),
     ("entries of its term", "A leader creates only entries of its own term."),
     ("follower_commit", "A follower commits only what its leader has committed and confirmed."),
     ("follows_configuration", "A leader appends a configuration only after the last is committed."),
     ("hard_state_to_write", "A step writes every change of the term, the vote and the log."),
     ("has_committed_in_term", "A leader commits an entry of its term before it changes members."),
     ("is_addressed", "A server ignores messages for another server."),
-    ("is_quorum", "An election and a commit each need a majority of both halves of the voters."),
+    (
+        "is_quorum",
+        "An election and a commit each need a majority of the voters, and of both halves if they are joint. A server counts itself only where it is a voter, and only for what its disk has.",
+    ),
     ("leader", "Only a leader decides at which index a read is served."),
     ("leader_may_vote", "A leader grants no pre-vote, not even to itself."),
     (
         "leads_after_restart",
-        "A server leads only after a campaign that no restart has interrupted.",
+        "A server restarts as a follower, and leads only after a campaign that no restart has interrupted.",
     ),
     ("lease_end", "A lease ends at most its length after a request that a quorum has answered."),
     ("lease_start", "A request carries no later time than the time at which it was made."),
-    ("lease_survives", "A leader that tells an heir to campaign has no lease again in its term."),
+    ("lease_survives", "A leader that has sent a TimeoutNow has no lease again in its term."),
     ("lease_until", "Only a leader of the current term has a lease, and only if leases are on."),
-    ("log on disk", "The disk has the log that the server acknowledges or restarts with."),
+    (
+        "log on disk",
+        "Each write gives the disk the log that the server has in memory. A server acknowledges, and restarts with, only the log on its disk.",
+    ),
     (
         "log_is_up_to_date",
         "A server votes only for a log that is at least as up to date as its own.",
@@ -49,26 +63,35 @@ const MEANINGS: &[(&str, &str)] = &[
     ("may_answer_read", "A read is served only at a committed index."),
     ("may_commit", "A leader commits by counting copies only of an entry of its own term."),
     ("may_compact", "A snapshot covers only committed entries."),
-    ("obeys_timeout_now", "An heir campaigns only in the term right after its leader's term."),
+    ("obeys_timeout_now", "A TimeoutNow begins only the term right after its sender's term."),
     ("prev_matches", "A follower accepts entries only if it has the entry before them."),
-    ("promise_on_contact", "A server that answers a leader promises for a whole election timeout."),
+    (
+        "promise_on_contact",
+        "A server that answers a leader promises not to vote for a whole election timeout.",
+    ),
     ("promise_on_pre_vote", "A request for a pre-vote changes no promise."),
-    ("promise_on_restart", "A restarted server promises for a whole election timeout."),
+    ("promise_on_restart", "A restarted server promises not to vote for a whole election timeout."),
     ("promise_on_term_change", "Nothing shortens a promise, not even a new term."),
     (
         "promise_permits_campaign",
-        "A server campaigns only after its promise has ended, or as heir.",
+        "A server campaigns only after its promise has ended, or in a handover.",
     ),
     ("promise_permits_pre_vote", "A server grants a pre-vote only after its promise has ended."),
-    ("promise_permits_vote", "A server votes only after its promise has ended, or for an heir."),
+    ("promise_permits_vote", "A server votes only after its promise has ended, or in a handover."),
     ("reached_by_quorum", "A lease needs the answers of a quorum."),
     ("read_index", "A read covers the commit index and the first entry of the leader's term."),
     ("role", "A server becomes a candidate only by campaigning, and a leader only by an election."),
     ("round_of_read", "Only requests that leave after a read has arrived can confirm that read."),
     ("takes_entries_of", "A server accepts entries only from the leader of its current term."),
-    ("tally_pre_votes", "A server campaigns only with the pre-votes of a quorum, or as heir."),
+    (
+        "tally_pre_votes",
+        "A server begins a term only with the pre-votes of a quorum, or in a handover.",
+    ),
     ("term", "A term changes only by a campaign, or by a message of a later term."),
-    ("term on disk", "The disk has the term before a message of that term leaves."),
+    (
+        "term on disk",
+        "The disk has the term before a message of that term leaves. A server restarts with the term and the vote on its disk.",
+    ),
     ("the candidate's log", "A candidate asks for votes with the log that its disk has."),
     ("the leader's commit", "A leader announces no more than it has committed."),
     ("the leader's log", "A leader sends only entries of its own log."),
