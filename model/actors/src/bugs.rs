@@ -39,6 +39,16 @@ pub enum Bug {
     DropsMatchingLog,
     /// A leader answers a read without asking a quorum.
     ReadsUnconfirmed,
+    /// A leader commits an entry of an earlier term by counting its copies.
+    CommitsOldTerms,
+    /// A server that has lost its disk answers under its former id.
+    AnswersForTheLost,
+    /// A leader that gives up a handover gets its lease back.
+    LeaseAfterAbort,
+    /// A server that installs a snapshot takes the term of the snapshot's last entry.
+    TakesTermOfSnapshot,
+    /// A candidate counts its own vote before its disk has it.
+    CountsOwnVoteAtOnce,
 }
 
 /// Each bug, a scenario that shows it, and the properties that it must break there.
@@ -59,6 +69,11 @@ pub const BUGS: &[(Bug, &str, &[&str])] = &[
     (Bug::AcksBeforeDurable, "unsynced", &["CommitSurvives"]),
     (Bug::DropsMatchingLog, "snapshot", &["CommitSurvives"]),
     (Bug::ReadsUnconfirmed, "read", &["NoStaleRead"]),
+    (Bug::CommitsOldTerms, "eight", &["CommitSurvives"]),
+    (Bug::AnswersForTheLost, "wipe", &["ElectionSafety"]),
+    (Bug::LeaseAfterAbort, "transfer", &["LeaseExclusive"]),
+    (Bug::TakesTermOfSnapshot, "install", &["ElectionSafety"]),
+    (Bug::CountsOwnVoteAtOnce, "alone", &["ElectionSafety"]),
 ];
 
 impl Bug {
@@ -124,5 +139,27 @@ impl Rules for Bug {
 
     fn confirms_round(&self, round: u64, reached: u64) -> bool {
         *self == Bug::ReadsUnconfirmed || Sound.confirms_round(round, reached)
+    }
+
+    fn may_commit(&self, entry: Option<Term>, current: Term) -> Result<(), Refusal> {
+        if *self == Bug::CommitsOldTerms { Ok(()) } else { Sound.may_commit(entry, current) }
+    }
+
+    fn is_addressed(&self, to: NodeId, me: NodeId) -> Result<(), Refusal> {
+        if *self == Bug::AnswersForTheLost { Ok(()) } else { Sound.is_addressed(to, me) }
+    }
+
+    fn lease_survives(&self, transferring: bool, handed_over: bool) -> Result<(), Refusal> {
+        let remembers_handover = handed_over && *self != Bug::LeaseAfterAbort;
+        Sound.lease_survives(transferring, remembers_handover)
+    }
+
+    fn term_after_install(&self, current: Term, last: Term) -> Term {
+        let sound = Sound.term_after_install(current, last);
+        if *self == Bug::TakesTermOfSnapshot { last } else { sound }
+    }
+
+    fn counts_own_vote(&self, unwritten: WriteId) -> bool {
+        *self == Bug::CountsOwnVoteAtOnce || Sound.counts_own_vote(unwritten)
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use stateright::util::{HashableHashMap, HashableHashSet};
 
 use crate::server::Sent;
-use crate::{Event, Server};
+use crate::{Event, Scenario, Server};
 
 /// A server that is cheap to copy, and is hashed and renamed only once.
 #[derive(Clone)]
@@ -19,7 +19,7 @@ struct Cached {
     renamed_copies: OnceLock<Vec<Arc<Shared>>>,
 }
 
-type React = Box<dyn Fn(&mut Server, Event) -> Sent + Send + Sync>;
+type React = Arc<dyn Fn(&mut Server, &Scenario, Event) -> Sent + Send + Sync>;
 
 /// The steps of one actor.
 pub(crate) struct Steps {
@@ -41,12 +41,17 @@ impl Steps {
     }
 
     /// The server after the event, and the messages that it sends.
-    pub(crate) fn take(&self, server: &Shared, event: Event) -> (Shared, Sent) {
-        let Some(cache) = &self.cache else { return self.compute(server, event) };
+    pub(crate) fn take(
+        &self,
+        server: &Shared,
+        scenario: &Scenario,
+        event: Event,
+    ) -> (Shared, Sent) {
+        let Some(cache) = &self.cache else { return self.compute(server, scenario, event) };
         let Cache { steps, servers } = &mut *cache.lock().expect("no step has panicked");
 
         let known = steps.entry((server.clone(), event)).or_insert_with_key(|(_, event)| {
-            let (next, sent) = self.compute(server, event.clone());
+            let (next, sent) = self.compute(server, scenario, event.clone());
             let next = servers.get(&next).cloned().unwrap_or(next);
             servers.insert(next.clone());
             (next, sent)
@@ -54,10 +59,17 @@ impl Steps {
         known.clone()
     }
 
-    fn compute(&self, server: &Server, event: Event) -> (Shared, Sent) {
+    fn compute(&self, server: &Server, scenario: &Scenario, event: Event) -> (Shared, Sent) {
         let mut next = server.clone();
-        let sent = (self.react)(&mut next, event);
+        let sent = (self.react)(&mut next, scenario, event);
         (Shared::from(next), sent)
+    }
+}
+
+/// A copy begins with an empty cache, because its actor may get another scenario.
+impl Clone for Steps {
+    fn clone(&self) -> Steps {
+        Steps::new(self.react.clone(), self.cache.is_some())
     }
 }
 

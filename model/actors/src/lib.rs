@@ -9,6 +9,7 @@ mod bounds;
 mod bugs;
 mod cache;
 mod forget;
+mod monitor;
 mod past;
 mod properties;
 mod quorums;
@@ -27,6 +28,7 @@ pub use actor::{Event, Msg, RaftActor, Timer};
 pub use bounds::Scenario;
 pub use bugs::{BUGS, Bug};
 pub use cache::Shared;
+pub use properties::REFINES;
 pub use quorums::Group;
 pub use scenarios::{LARGE, SCENARIOS, SMALL, WALKS};
 pub use server::Server;
@@ -42,10 +44,21 @@ pub type Action = ActorModelAction<Msg, Timer, ()>;
 
 /// Builds the model of this scenario. With [`Bug::None`], the servers follow production's rules.
 pub fn model(scenario: Scenario, bug: Bug) -> RaftModel {
+    model_for(scenario, bug, None)
+}
+
+/// Like [`model`], for a search that may be for one property or witness.
+///
+/// The monitor would stop a search before the harm that the user wants to see. So it stays off for a
+/// planted bug and for another property, unless the search is for Refines.
+pub fn model_for(scenario: Scenario, bug: Bug, wanted: Option<&str>) -> RaftModel {
+    let wants_monitor = wanted.map_or(bug == Bug::None, |name| name == REFINES);
+    let scenario = Scenario { is_monitored: scenario.is_monitored && wants_monitor, ..scenario };
+
     model_of(scenario, bug.protocol(scenario.params))
 }
 
-/// Like [`model`], under any rules.
+/// The model under any rules. The scenario alone says whether the monitor runs.
 pub fn model_of<R>(scenario: Scenario, raft: Protocol<R>) -> RaftModel
 where
     R: Rules + Clone + Send + Sync + 'static,
@@ -65,8 +78,24 @@ where
         .init_network(network)
         .lossy_network(losses)
         .within_boundary(is_within_bounds);
-    model.properties = [properties::safety(), witnesses::all()].concat();
+
+    model.properties = properties::safety();
+    model.properties.extend(scenario.is_monitored.then(properties::refines));
+    model.properties.extend(witnesses::all());
     model
+}
+
+/// The same steps and properties, but the monitor marks each step that it rejects. Runs are shown
+/// in this model, even if their search had no monitor.
+pub fn with_monitor(model: &RaftModel) -> RaftModel {
+    let mut monitored = model.clone();
+    monitored.actors = model.actors.iter().map(RaftActor::with_monitor).collect();
+    monitored
+}
+
+/// The names of the nine properties.
+pub fn property_names() -> impl Iterator<Item = &'static str> {
+    STAKES.into_iter().map(|(property, _)| property).chain([REFINES])
 }
 
 fn is_within_bounds(scenario: &Scenario, state: &State) -> bool {

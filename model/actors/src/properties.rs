@@ -7,7 +7,10 @@ use crate::{Group, RaftModel, Server, State, servers_of};
 
 type Pair<'a> = (&'a Server, &'a Server);
 
-/// Every scenario checks all of these.
+/// The name of the property that the monitor decides.
+pub const REFINES: &str = "Refines";
+
+/// The properties about harm. Every check has all of these.
 pub(crate) fn safety() -> Vec<Property<RaftModel>> {
     vec![
         Property::always("ElectionSafety", |_, state| two_leaders(state).is_none()),
@@ -23,6 +26,11 @@ pub(crate) fn safety() -> Vec<Property<RaftModel>> {
             servers_of(state).all(|s| s.past.fatal.is_none() && !s.past.panicked)
         }),
     ]
+}
+
+/// The monitor has accepted every step, request and restart so far.
+pub(crate) fn refines() -> Property<RaftModel> {
+    Property::always(REFINES, |_, state| servers_of(state).all(|s| s.past.rejections.is_empty()))
 }
 
 /// Two servers have led the same term, at once or one after the other.
@@ -71,7 +79,8 @@ pub(crate) fn losable_commit(state: &State) -> Option<(&Server, EntryId)> {
     Some((winner, newest))
 }
 
-/// Different entries are committed at one index, by two servers or by one at different times.
+/// Entries of different terms are committed at one index, by two servers or by one at different
+/// times. This does not compare what the entries contain, such as their configurations.
 pub(crate) fn conflicting_commits(state: &State) -> Option<[(&Server, EntryId); 2]> {
     let mut commits = Vec::new();
     for server in servers_of(state) {

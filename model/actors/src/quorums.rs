@@ -41,7 +41,8 @@ impl Group {
         majority(self) + majority(other) <= servers
     }
 
-    pub(crate) fn ids(self) -> impl Iterator<Item = NodeId> {
+    /// The servers, lowest number first.
+    pub fn ids(self) -> impl Iterator<Item = NodeId> {
         (0..5).map(NodeId).filter(move |id| self.has(*id))
     }
 }

@@ -28,10 +28,16 @@ pub(crate) struct Store {
     written: char,
 }
 
-/// Three servers whose lease expires.
+/// Three servers whose lease expires. Only the client's history is judged, so no monitor runs.
 pub(crate) fn scenario() -> Scenario {
     let restart = Scenario::named("restart").expect("the scenario exists");
-    Scenario { name: "phantom", crashes: Some(0), candidates: 1, ..restart }
+    Scenario {
+        name: "phantom",
+        crashes: Some(0),
+        candidates: Some(1),
+        is_monitored: false,
+        ..restart
+    }
 }
 
 /// The model of those servers and a client.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 pub(crate) use quorate_actors::results::page::reserve;
 use quorate_actors::results::page::{Page, Position, Step};
 use quorate_actors::results::{Run, story, wrapped};
-use quorate_actors::{Bug, RaftModel, Scenario, State, model};
+use quorate_actors::{Bug, RaftModel, Scenario, State, model_for, with_monitor};
 use stateright::{Expectation, Model};
 
 /// Serves until the process ends.
@@ -16,9 +16,11 @@ pub(crate) fn serve(
     scenario: Scenario,
     bug: Bug,
     run: Option<&Run>,
+    advice: Option<String>,
     reserved: TcpListener,
 ) -> io::Result<()> {
-    let model = Arc::new(model(scenario, bug));
+    let searched = model_for(scenario, bug, run.map(|run| run.property));
+    let model = Arc::new(with_monitor(&searched));
     let state = model.init_states().remove(0);
     let start = Arc::new(Cluster { model, state });
     let mut page = Page { scenario, bug, start, run: None, story };
@@ -30,7 +32,8 @@ pub(crate) fn serve(
 
     let steps = run.path.clone().into_actions().into_iter().map(Step::Cluster);
     page.run = Some((run.property, steps.collect()));
-    let story = wrapped(&run.story, "");
+    let mut story = wrapped(&run.story, "");
+    story.extend(advice.map(|advice| format!("\n{advice}")));
     page.serve(&format!("{story}\nThis run {} {}:", run.verb, run.property), reserved)
 }
 

@@ -11,6 +11,8 @@ Checks every property in the default scenarios and random walks, and stops at
 the first counterexample.
 With a PROPERTY, it stops only at that property's counterexample or example.
 With a BUG, the default scenario is one that catches it.
+The property Refines shows each step to a monitor, which compares the step with
+the proof. A BUG or another PROPERTY turns Refines off, unless you name it.
 `explore` serves the run in Stateright's Explorer, if the search finds one.
 Without a BUG and a run, it serves a scenario from its start.
 
@@ -20,6 +22,7 @@ Without a BUG and a run, it serves a scenario from its start.
   --steps N             how many steps each walk takes
   --seed N              draws other walks
   --time-limit SECONDS  ends the whole check early. There is none by default
+  --no-refines          searches without the monitor, and so only for harm
   -v, --verbose         adds all bounds, and a table of all verdicts
   --json                prints the result for programs
   --address HOST:PORT   where `explore` listens
@@ -31,7 +34,7 @@ const OTHER_CLUSTERS: &str = "\
 For other clusters, use the larger checker. For example:
 cargo run --release -p quorate-model -- check --voters 4 --terms 1";
 
-const OPTIONS: [&str; 11] = [
+const OPTIONS: [&str; 12] = [
     "explore",
     "--terms",
     "--in-flight",
@@ -39,6 +42,7 @@ const OPTIONS: [&str; 11] = [
     "--steps",
     "--seed",
     "--time-limit",
+    "--no-refines",
     "--verbose",
     "--json",
     "--address",

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_actors::results::{Outcome, interrupt, search};
-use quorate_actors::{STAKES, Scenario, model};
+use quorate_actors::{STAKES, Scenario, model_for};
 
 use crate::progress::Progress;
 use crate::request::Request;
@@ -45,7 +45,8 @@ pub(crate) fn search_all(request: &Request) -> Result<Vec<Outcome>, &'static str
 
         // The run of a short walk is also the run of the full one.
         if has_run || !job.is_short {
-            outcomes.push(Outcome { scenario: job.scenario, ..outcome });
+            let scenario = Scenario { steps: job.scenario.steps, ..outcome.scenario };
+            outcomes.push(Outcome { scenario, ..outcome });
         }
         if has_run {
             break;
@@ -61,11 +62,10 @@ fn start_jobs(request: &Request) -> Vec<Awaited> {
     let mut jobs = VecDeque::new();
     let mut awaited = Vec::new();
     for (scenario, is_short) in plan(request) {
-        let steps = if is_short { scenario.steps.min(SHORT_WALK) } else { scenario.steps };
         let states = Arc::new(AtomicUsize::new(0));
         let (sender, result) = mpsc::channel();
 
-        let searched = Scenario { steps, ..scenario };
+        let searched = if is_short { short_walk(scenario) } else { scenario };
         jobs.push_back(Job { scenario: searched, states: states.clone(), result: sender });
         awaited.push(Awaited { scenario, is_short, states, result });
     }
@@ -79,15 +79,20 @@ fn start_jobs(request: &Request) -> Vec<Awaited> {
     awaited
 }
 
+/// The first steps of this walk. They run without the monitor, so that harm which is near comes first.
+fn short_walk(walk: Scenario) -> Scenario {
+    Scenario { steps: walk.steps.min(SHORT_WALK), is_monitored: false, ..walk }
+}
+
 /// Each scenario, and whether it is a short walk. Short walks go first, because they find most bugs
 /// within seconds.
 fn plan(request: &Request) -> Vec<(Scenario, bool)> {
     let scenarios = request.scenarios();
-    let wants_witness = request.property.is_some_and(|name| STAKES.iter().all(|it| it.0 != name));
+    let wants_harm = request.property.is_none_or(|name| STAKES.iter().any(|it| it.0 == name));
     let has_search = scenarios.iter().any(|it| !it.is_sampled());
 
     let mut plan = Vec::new();
-    if has_search && !wants_witness {
+    if has_search && wants_harm {
         plan.extend(scenarios.iter().filter(|it| it.is_sampled()).map(|walk| (*walk, true)));
     }
     plan.extend(scenarios.into_iter().map(|scenario| (scenario, false)));
@@ -100,7 +105,8 @@ fn work(jobs: &Mutex<VecDeque<Job>>, request: &Request) {
         let Some(Job { scenario, states, result }) = job else { return };
 
         let count = |so_far: usize| states.store(so_far, Ordering::Relaxed);
-        let outcome = search(model(scenario, request.bug), request.property, request.seed, &count);
+        let model = model_for(scenario, request.bug, request.property);
+        let outcome = search(model, request.property, request.seed, &count);
 
         // Nobody listens once an earlier search has found a run.
         if result.send(outcome).is_err() {

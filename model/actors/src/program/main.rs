@@ -57,20 +57,20 @@ fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
 
     let has_no_bug = request.bug == Bug::None;
     if has_no_bug && request.property.is_none() {
-        explorer::serve(request.scenario_to_open(), request.bug, None, listener)?;
+        explorer::serve(request.scenario_to_open(), request.bug, None, None, listener)?;
         return Ok(ExitCode::SUCCESS);
     }
 
     let outcomes = jobs::search_all(request)?;
     let report = report(&outcomes, request);
     if let Some((scenario, run)) = report.run() {
-        explorer::serve(*scenario, request.bug, Some(run), listener)?;
+        explorer::serve(*scenario, request.bug, Some(run), report.way_to_harm(), listener)?;
         return Ok(exit_code(&report));
     }
 
     print(&report, request)?;
     if has_no_bug && report.has_passed() {
-        explorer::serve(request.scenario_to_open(), request.bug, None, listener)?;
+        explorer::serve(request.scenario_to_open(), request.bug, None, None, listener)?;
     }
     Ok(exit_code(&report))
 }

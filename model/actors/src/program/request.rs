@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use quorate_actors::results::{DEFAULT_SEED, grouped};
-use quorate_actors::{BUGS, Bug, SCENARIOS, Scenario, WALKS};
+use quorate_actors::{BUGS, Bug, REFINES, SCENARIOS, Scenario, WALKS};
 use quorate_spec::Term;
 
 use crate::help::{ALIASES, properties, unknown};
@@ -32,6 +32,7 @@ struct Bounds {
     /// `Some(None)` allows any number.
     crashes: Option<Option<u8>>,
     steps: Option<usize>,
+    skips_monitor: bool,
 }
 
 impl Request {
@@ -54,6 +55,7 @@ impl Request {
             match word {
                 "explore" => request.explore = true,
                 "--json" => request.json = true,
+                "--no-refines" => request.bounds.skips_monitor = true,
                 "-v" | "--verbose" => request.verbose = true,
                 _ if !word.starts_with("--") => request.add_name(word)?,
                 _ => match word.split_once('=') {
@@ -69,8 +71,10 @@ impl Request {
 
     /// The scenarios to search, with the user's bounds.
     pub(crate) fn scenarios(&self) -> Vec<Scenario> {
+        // A scenario that shows a bug's harm also has its wrong step.
+        let harm = self.property.filter(|name| *name != REFINES);
         let catches_the_bug = BUGS.iter().find(|(bug, _, broken)| {
-            *bug == self.bug && self.property.is_none_or(|wanted| broken.contains(&wanted))
+            *bug == self.bug && harm.is_none_or(|wanted| broken.contains(&wanted))
         });
 
         let scenarios = match catches_the_bug {
@@ -120,7 +124,9 @@ impl Request {
                 self.seed = seed.ok_or("--seed needs a whole number, such as 7.")?;
             }
             "--address" => self.address = Some(value.ok_or("--address needs HOST:PORT.")?.into()),
-            "--json" | "--verbose" => return Err(format!("{option} takes no value.")),
+            "--json" | "--verbose" | "--no-refines" => {
+                return Err(format!("{option} takes no value."));
+            }
             _ => return Err(unknown(option)),
         }
         Ok(())
@@ -130,6 +136,10 @@ impl Request {
         let is_misplaced = if self.explore { self.json } else { self.address.is_some() };
         if is_misplaced {
             return Err("--address needs `explore`, and --json works only without it.");
+        }
+
+        if self.bounds.skips_monitor && self.property == Some(REFINES) {
+            return Err("Refines needs the monitor. Leave out Refines or --no-refines.");
         }
 
         let scenarios = self.scenarios();
@@ -151,6 +161,7 @@ impl Bounds {
             max_term: self.terms.map_or(usual.max_term, |terms| Term(terms as u64)),
             in_flight: self.in_flight.unwrap_or(usual.in_flight),
             crashes: self.crashes.unwrap_or(usual.crashes),
+            is_monitored: !self.skips_monitor,
             ..usual
         };
         if usual.is_sampled() {

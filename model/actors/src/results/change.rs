@@ -2,11 +2,14 @@
 
 use quorate_spec::role::{PendingRead, Progress};
 use quorate_spec::{
-    AppendOutcome, Body, Durable, EntryId, Index, Kind, Log, Message, NodeId, Role, RoleName,
+    AppendOutcome, Body, Configuration, Durable, EntryId, Index, Kind, Log, Message, NodeId, Role,
+    RoleName,
 };
 use stateright::actor::{Envelope, Network};
 
+use super::story::Steps;
 use crate::actor::node_id;
+use crate::monitor::Rejection;
 use crate::{Group, Msg, Server, State, servers_of};
 
 /// One step of one server.
@@ -42,6 +45,11 @@ impl<'a> Change<'a> {
 
     pub(super) fn id(&self) -> NodeId {
         self.new.node.id()
+    }
+
+    /// The monitor's finding, if it has rejected this step.
+    pub(super) fn rejection(&self) -> Option<Rejection> {
+        self.new.past.rejections.get(self.old.past.rejections.len()).copied()
     }
 
     pub(super) fn body(&self) -> Option<&'a Body> {
@@ -129,10 +137,15 @@ impl<'a> Change<'a> {
         Group::of(self.peers().filter(|peer| self.heard_round(*peer) >= round)).with(self.id())
     }
 
-    /// Whether the group is a majority of each half of the voters, before or after the step.
-    pub(super) fn is_quorum(&self, group: Group) -> bool {
-        let logs = [self.old.node.log(), self.new.node.log()];
-        logs.iter().any(|log| log.configuration().is_quorum(|id| group.has(id)))
+    /// The configuration under which the leader commits this entry.
+    ///
+    /// One step can commit a joint configuration, append the new one, and commit that too.
+    pub(super) fn voters_of_commit(&self, entry: EntryId) -> &'a Configuration {
+        let end = self.old.node.log().last().index;
+        let appended = self.new.node.log().configurations().filter(|(at, _)| *at > end);
+
+        let in_force = appended.take_while(|(at, _)| *at <= entry.index).last();
+        in_force.map_or(&self.old.quorums.members, |(_, members)| members)
     }
 
     /// The reads that the leader begins to confirm.
@@ -175,12 +188,17 @@ impl<'a> Change<'a> {
     }
 
     /// The message that arrived, if this peer answers a request of the leader's term with it.
-    pub(super) fn answer_of(&self, peer: NodeId) -> Option<&'a Message> {
+    fn answer_of(&self, peer: NodeId) -> Option<&'a Message> {
         let (from, message) = self.received?;
         let is_answer = matches!(message.body.kind(), Kind::AppendAccepted | Kind::AppendConflict);
         let is_current = message.term == self.new.node.current_term();
         if from == peer && is_answer && is_current { Some(message) } else { None }
     }
+}
+
+/// The step with this number. `None` for 0, and for a step that changes no server.
+pub(super) fn change_in(run: &Steps, step: usize) -> Option<Change<'_>> {
+    Change::between(&run[step.checked_sub(1)?].0, &run[step].0)
 }
 
 /// The message that a step delivers or loses.
@@ -226,7 +244,16 @@ pub(super) fn memory(server: &Server) -> Durable {
     Durable { hard_state: server.node.hard_state(), log: server.node.log().clone() }
 }
 
-pub(super) fn entry_at(log: &Log, index: Index) -> Option<EntryId> {
+/// The server's disk once all pending writes are durable.
+pub(super) fn written(server: &Server) -> Durable {
+    let mut disk = Durable::clone(&server.disk);
+    for pending in &server.writes {
+        disk.apply(&pending.write);
+    }
+    disk
+}
+
+fn entry_at(log: &Log, index: Index) -> Option<EntryId> {
     Some(EntryId { term: log.term_at(index)?, index })
 }
 
@@ -236,7 +263,7 @@ pub(super) fn extra_entries(log: &Log, other: &Log) -> Vec<EntryId> {
 }
 
 /// The index that this message acknowledges, if it is an acknowledgement.
-pub(super) fn acknowledged(body: &Body) -> Option<Index> {
+fn acknowledged(body: &Body) -> Option<Index> {
     match body {
         Body::AppendEntriesReply(AppendOutcome::Accepted { match_index }) => Some(*match_index),
         _ => None,

@@ -14,8 +14,10 @@ use crate::{Action, Group, Msg, Scenario, State, Timer, servers_of};
 
 const COLUMN: usize = 52;
 const LINE: usize = 16;
+/// The width of the clocks' column, between the servers and the texts. No arrow crosses it.
+const CLOCK_WIDTH: usize = 44;
 /// The width of the texts to the right of the servers, and how many letters fit into it.
-const TEXT_WIDTH: usize = 580;
+const TEXT_WIDTH: usize = 600;
 const TEXT_LETTERS: usize = 80;
 
 const BRIGHT: &str = "#e7ecef";
@@ -23,6 +25,7 @@ const PLAIN: &str = "#d0d5d9";
 const NEWS: &str = "#f2e27a";
 const LEASE: &str = "#5fd38d";
 const PROMISE: &str = "#ffa94d";
+const CLOCK: &str = "#9ec5fe";
 const ALARM: &str = "#ff8787";
 const MARKER: &str = "<marker id='arrow' markerWidth='6' markerHeight='6' refX='6' refY='3' \
     orient='auto'><polygon points='0 0, 6 3, 0 6' fill='#e7ecef'/></marker>";
@@ -59,7 +62,7 @@ pub(super) fn diagram_of_steps(
         drawing.last_clocks(last);
     }
 
-    let width = column(columns) + TEXT_WIDTH;
+    let width = drawing.left_of_texts() + TEXT_WIDTH;
     let height = drawing.y + 8;
     format!(
         "<svg viewBox='0 0 {width} {height}' style='width: 100%; max-width: {width}px' \
@@ -112,6 +115,9 @@ impl Drawing<'_> {
             let until = until.map_or(String::new(), |it| format!(", at first until {it}"));
             self.note(&format!("{bar}{until}"), colour);
         }
+
+        self.advance(first, LINE);
+        self.note("Blue: the clock of the server that takes the step", CLOCK);
     }
 
     fn step(&mut self, number: usize, before: &State, step: &Step, after: &State) {
@@ -274,15 +280,22 @@ impl Drawing<'_> {
             self.label(index, &server.now.to_string());
         }
         let tick = self.scenario.tick;
-        self.note(&format!("The clocks, in blue on the way. They may differ by {tick}."), BRIGHT);
+        self.note(&format!("The clocks at the end. They may differ by {tick}."), BRIGHT);
     }
 
-    /// What this server's clock shows, in small print beside its line.
+    /// What this server's clock shows, in small print before the step's sentence.
     fn clock(&mut self, index: usize, state: &State) {
-        let x = column(index) + 11;
-        let y = self.y - 6;
+        let x = self.left_of_texts() - CLOCK_WIDTH;
+        let y = self.y;
         let now = state.actor_states[index].now;
-        self.svg += &format!("<text x='{x}' y='{y}' font-size='10' fill='#9ec5fe'>{now}</text>");
+        self.svg += &format!(
+            "<text class='clock' x='{x}' y='{y}' font-size='11' fill='{CLOCK}'>n{index}: {now}</text>"
+        );
+    }
+
+    fn left_of_texts(&self) -> usize {
+        let clocks = if self.scenario.ticks > 0 { CLOCK_WIDTH } else { 0 };
+        column(self.columns) - 20 + clocks
     }
 
     fn label(&mut self, index: usize, text: &str) {
@@ -295,7 +308,7 @@ impl Drawing<'_> {
 
     /// A text to the right of the servers.
     fn note(&mut self, text: &str, colour: &str) {
-        let x = column(self.columns) - 20;
+        let x = self.left_of_texts();
         let y = self.y;
         self.svg += &format!("<text x='{x}' y='{y}' fill='{colour}'>{text}</text>");
     }

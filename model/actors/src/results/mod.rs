@@ -1,12 +1,14 @@
 //! Runs the searches and presents their results. The model does not depend on this folder.
 
 mod bounds;
-mod breaches;
 mod change;
+mod commands;
 mod diagram;
 mod labels;
 mod news;
 pub mod page;
+mod ranges;
+mod rejections;
 mod report;
 mod search;
 mod shorten;

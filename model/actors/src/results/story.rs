@@ -1,17 +1,17 @@
-//! Says who breaks a property at the end of a run, which steps led there, and which rule broke first.
+//! Says who breaks a property at the end of a run, which steps led there, and which rule was broken.
 
 use quorate_spec::{EntryId, Fatal, HardState, Kind, NodeId, Term};
 use stateright::actor::ActorModelAction::Timeout;
 
-use super::breaches::breach;
-use super::change::{Change, progress, progresses, server};
-use super::labels::{lasting, lease, promise, voters};
+use super::change::{change_in, progress, progresses, server};
+use super::labels::{lasting, lease, other_members_on_disk, promise, voters};
+use super::rejections::{RejectedStep, cause, unrefined};
 use crate::actor::actor_id;
 use crate::properties::{
     conflicting_commits, disjoint_quorums, disrupted_leader, hearers, losable_commit,
     overtaken_lease, stale_lease, two_leaders, voters_after_blackout,
 };
-use crate::{Action, Group, Server, State, Timer, servers_of};
+use crate::{Action, Group, REFINES, Server, State, Timer, servers_of};
 
 /// Each state of a run, with the action that follows it. Step N leads to the state at position N.
 pub type Steps = [(State, Option<Action>)];
@@ -27,6 +27,12 @@ pub(super) struct Quorum {
 
 /// The sentences on this property or witness.
 pub fn story(property: &str, run: &Steps) -> String {
+    if property == REFINES
+        && let Some(told) = unrefined(run)
+    {
+        return told;
+    }
+
     let told = match property {
         "ElectionSafety" => leaders(run),
         "QuorumIntersection" => split(run),
@@ -40,18 +46,32 @@ pub fn story(property: &str, run: &Steps) -> String {
     };
     let told = told.unwrap_or_else(|| format!("The last state of this run decides {property}."));
 
-    match first_breach(run) {
+    match cause(run, &|step| leads_to_harm(property, run, step)) {
         Some(cause) => format!("{told} {cause}"),
         None => told,
     }
 }
 
-fn first_breach(run: &Steps) -> Option<String> {
-    (1..run.len()).find_map(|step| {
-        let change = change(run, step)?;
-        let breach = breach(&change)?;
-        Some(format!("A rule first breaks in step {step}: {:?} {breach}.", change.id()))
-    })
+/// Whether this rejected step is one that the harm needs. A bug that strikes at every vote also strikes
+/// in earlier terms, and at other servers than the one that votes twice.
+fn leads_to_harm(property: &str, run: &Steps, step: &RejectedStep) -> bool {
+    if property != "ElectionSafety" {
+        return true;
+    }
+
+    let Some((voter, first_vote)) = common_voter(run) else { return true };
+    step.server == voter && step.number >= first_vote
+}
+
+/// The voter that both leaders of one term have counted, and the step of its first vote in that term.
+fn common_voter(run: &Steps) -> Option<(NodeId, usize)> {
+    let (a, b, term) = shared_term(run)?;
+    let [one, other] = quorums("ElectionSafety", run)?;
+    let voter = one.group.and(other.group).ids().next()?;
+
+    let has_vote =
+        |state: &State| [a, b].iter().any(|it| has_voted(server(state, voter), *it, term));
+    Some((voter, first(run, &has_vote)?))
 }
 
 /// The two quorums that the violation of this property is about, if it is about two.
@@ -123,13 +143,17 @@ fn election(run: &Steps, winner: NodeId, term: Term) -> Option<(Quorum, usize)> 
     let step = first(run, &|state| server(state, winner).past.led.contains(&term))?;
     let state = &run[step].0;
 
-    let group = match change(run, step) {
+    let group = match change_in(run, step) {
         Some(change) => change.granters(Kind::VoteGrant),
         // The winner leads from the start.
         None => Group::of(servers_of(state).filter(|it| has_voted(it, winner, term)).map(id)),
     };
+
+    // The winner may append a configuration in the step in which it wins.
+    let candidate = server(&run[step.saturating_sub(1)].0, winner);
+
     let deed = format!("elected {winner:?} in {term:?}");
-    Some((Quorum { group, deed, among: among(server(state, winner)) }, step))
+    Some((Quorum { group, deed, among: among(candidate) }, step))
 }
 
 fn has_voted(voter: &Server, candidate: NodeId, term: Term) -> bool {
@@ -295,9 +319,11 @@ fn losable(run: &Steps) -> Option<String> {
             text += &format!(" {loser:?} erased it in step {step}.");
         }
     }
+
+    let source = if other_members_on_disk(winner).is_some() { "its disk's" } else { "its" };
     Some(format!(
-        "{text} If all crashed now, {electors:?} could elect {:?} under its {}, with a log that ends \
-         at {:?}.",
+        "{text} If all crashed now, {electors:?} could elect {:?} under {source} {}, with a log that \
+         ends at {:?}.",
         id(winner),
         voters(members),
         winner.disk.log.last()
@@ -328,7 +354,7 @@ fn fatal_error(run: &Steps, stopped: &Server) -> Option<String> {
     if let Some(commit) = entry.and_then(|entry| commit_of(run, *entry)) {
         text += &format!(" {commit}");
     }
-    if let Some((leader, message)) = change(run, step).and_then(|change| change.received)
+    if let Some((leader, message)) = change_in(run, step).and_then(|change| change.received)
         && let Some((electors, won)) = election(run, leader, message.term)
     {
         let Quorum { group, deed, among } = electors;
@@ -344,9 +370,10 @@ fn commit_of(run: &Steps, entry: EntryId) -> Option<String> {
     let committer = servers_of(&run[step].0).find(|it| has_committed(it))?;
     let text = format!("{:?} committed {entry:?} {}", id(committer), when(step));
 
-    Some(match change(run, step) {
+    Some(match change_in(run, step) {
         Some(change) if change.leads() => {
-            format!("{text}, on the word of {:?} of {}.", change.holders(entry), among(change.old))
+            let among = voters(change.voters_of_commit(entry));
+            format!("{text}, on the word of {:?} of its {among}.", change.holders(entry))
         }
         Some(_) => format!("{text}, as a follower and before any leader."),
         None => format!("{text}."),
@@ -365,10 +392,6 @@ fn since(run: &Steps, holds: &dyn Fn(&State) -> bool) -> usize {
 
 fn when(step: usize) -> String {
     if step == 0 { "before step 1".into() } else { format!("in step {step}") }
-}
-
-fn change(run: &Steps, step: usize) -> Option<Change<'_>> {
-    Change::between(&run[step.checked_sub(1)?].0, &run[step].0)
 }
 
 /// Whether this step is the firing of this server's timer.

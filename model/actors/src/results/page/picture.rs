@@ -4,8 +4,10 @@ use stateright::Expectation;
 
 use super::browsing::{Choice, Place};
 use super::{Page, Position, Step};
-use crate::Bug;
+use crate::results::DEFAULT_SEED;
+use crate::results::commands::command_for_harm;
 use crate::results::diagram::diagram_of_steps;
+use crate::{Bug, REFINES};
 
 /// Hides the parts of Stateright's page that would mislead. Its two lists of properties by state say
 /// "Safety holds" in every state off its own counterexample, broken or not. Its search replays the
@@ -32,13 +34,18 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
     run.push((last.cluster(), None));
 
     let broken = broken_property(page, last);
-    let verdict = match broken {
+    let mut verdict = match broken {
         Some(name) => {
             format!("<b style='color: #ff8787'>{name} is broken.</b> {}", (page.story)(name, &run))
         }
         None if page.run.is_none() => invitation(page, &steps),
         None => "No property is broken in this state.".into(),
     };
+
+    if broken == Some(REFINES) {
+        let command = command_for_harm(&page.scenario, page.bug, DEFAULT_SEED);
+        verdict += &format!("<br>To look for harm, run <code>{command}</code>");
+    }
 
     let mut html = style(page, path);
     html += &format!(

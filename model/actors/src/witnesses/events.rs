@@ -1,41 +1,18 @@
-//! What some state must show. A *witness* is a harmless event for which the bounds must leave room.
+//! The witnesses of single scenarios: the events that each scenario was built for.
+//!
+//! A scenario fails if its bounds leave no room for one of its witnesses.
 
 use quorate_spec::role::Leadership;
-use quorate_spec::{AppendOutcome, Body, Index, Kind, Message, Role, RoleName, Term};
+use quorate_spec::{Body, Index, Kind, Role, Term};
 use stateright::Property;
 
-use crate::properties::{
-    could_win, has_lease, hearers, is_heard, lags, newest_commit, pairs, rivals, term,
-};
-use crate::{Group, Msg, RaftModel, Server, State, servers_of};
+use super::{Delivery, deliveries, is_candidate, newest_voters};
+use crate::properties::{could_win, has_lease, lags, newest_commit, pairs, rivals, term};
+use crate::{Group, RaftModel, Server, State, servers_of};
 
-/// Each property, and the witness that shows it at stake. Without the witness, it holds trivially.
-pub const STAKES: [(&str, &str); 8] = [
-    ("ElectionSafety", "RivalInLeadersTerm"),
-    ("QuorumIntersection", "MajoritiesCouldMiss"),
-    ("LeaseExclusive", "RivalDuringLease"),
-    ("NonDisruption", "RivalOfHeardLeader"),
-    ("NoStaleRead", "LeaderLags"),
-    ("CommitSurvives", "RivalLacksCommit"),
-    ("StateMachineSafety", "LogsConflict"),
-    ("NoFatalError", "LogsConflict"),
-];
-
-/// Further witnesses that show a property at stake. A snapshot or a slow disk can lose an entry
-/// without any election.
-pub(crate) const FURTHER_STAKES: [(&str, &str); 2] =
-    [("CommitSurvives", "SnapshotOvertaken"), ("CommitSurvives", "RefusalAheadOfDisk")];
-
-/// The witnesses of [`STAKES`], and then those that only single scenarios need.
-pub(crate) fn all() -> Vec<Property<RaftModel>> {
+/// No verdict `holds` depends on these.
+pub(super) fn all() -> Vec<Property<RaftModel>> {
     vec![
-        Property::sometimes("RivalInLeadersTerm", rival_in_leaders_term),
-        Property::sometimes("MajoritiesCouldMiss", majorities_could_miss),
-        Property::sometimes("RivalDuringLease", rival_during_lease),
-        Property::sometimes("RivalOfHeardLeader", rival_of_heard_leader),
-        Property::sometimes("LeaderLags", leader_lags),
-        Property::sometimes("RivalLacksCommit", rival_lacks_commit),
-        Property::sometimes("LogsConflict", logs_conflict),
         Property::sometimes("WinnersDisagree", winners_disagree),
         Property::sometimes("LeaderInherits", leader_inherits),
         Property::sometimes("LeaderChanged", leader_changed),
@@ -49,7 +26,6 @@ pub(crate) fn all() -> Vec<Property<RaftModel>> {
         Property::sometimes("ChangeCompleted", change_completed),
         Property::sometimes("VoteAwaitsDisk", vote_awaits_disk),
         Property::sometimes("LeaderLostEntry", leader_lost_entry),
-        Property::sometimes("SnapshotOvertaken", snapshot_overtaken),
         Property::sometimes("ReadConfirmed", read_confirmed),
         Property::sometimes("LateVote", late_vote),
         Property::sometimes("RepeatedVote", repeated_vote),
@@ -60,7 +36,6 @@ pub(crate) fn all() -> Vec<Property<RaftModel>> {
         Property::sometimes("ChangeAwaitsVoter", change_awaits_voter),
         Property::sometimes("NewcomerVotes", newcomer_votes),
         Property::sometimes("OldEntryOnQuorum", old_entry_on_quorum),
-        Property::sometimes("RefusalAheadOfDisk", refusal_ahead_of_disk),
         Property::sometimes("LeaderLostChange", leader_lost_change),
         Property::sometimes("OnlyVoterWaits", only_voter_waits),
         Property::sometimes("SnapshotMeetsVote", snapshot_meets_vote),
@@ -69,57 +44,6 @@ pub(crate) fn all() -> Vec<Property<RaftModel>> {
         Property::sometimes("SecondReadRound", second_read_round),
         Property::sometimes("ReadAfterLease", read_after_lease),
     ]
-}
-
-/// A server is a candidate for a term that another has led.
-fn rival_in_leaders_term(_: &RaftModel, state: &State) -> bool {
-    rivals(state)
-        .any(|(leader, rival)| is_candidate(rival) && leader.past.led.contains(&term(rival)))
-}
-
-/// Two servers could each win an election, and their newest voters have majorities that share no
-/// server. So only joint consensus makes their quorums overlap.
-fn majorities_could_miss(_: &RaftModel, state: &State) -> bool {
-    rivals(state).any(|(a, b)| {
-        a.quorums.differ(&b.quorums)
-            && newest_voters(a).has_majority_apart_from(newest_voters(b))
-            && could_win(state, a)
-            && could_win(state, b)
-    })
-}
-
-fn rival_during_lease(model: &RaftModel, state: &State) -> bool {
-    rivals(state).any(|(leader, rival)| has_lease(leader) && threatens(model, rival, leader))
-}
-
-/// A leader that is a quorum alone needs no follower to hear it, so it does not count.
-fn rival_of_heard_leader(model: &RaftModel, state: &State) -> bool {
-    rivals(state).any(|(leader, rival)| {
-        threatens(model, rival, leader)
-            && is_heard(state, leader, term(leader))
-            && hearers(state, term(leader)) != Group::default()
-    })
-}
-
-/// A leader that may get a read does not know of a committed entry.
-fn leader_lags(model: &RaftModel, state: &State) -> bool {
-    let has_reads = model.cfg.params.lease.is_some() || model.cfg.reads != Some(0);
-    has_reads && pairs(state).any(|(leader, other)| leader.node.is_leader() && lags(leader, other))
-}
-
-/// A server whose disk lacks a committed entry campaigns for a later term than that entry's.
-fn rival_lacks_commit(model: &RaftModel, state: &State) -> bool {
-    let Some(newest) = newest_commit(state) else { return false };
-    servers_of(state)
-        .any(|rival| campaigns_beyond(model, rival, newest.term) && !rival.disk.log.covers(newest))
-}
-
-/// A server's last entry differs from one that another has committed at that index.
-fn logs_conflict(_: &RaftModel, state: &State) -> bool {
-    rivals(state).any(|(a, b)| {
-        let last = b.node.log().last();
-        a.past.committed.iter().any(|entry| entry.index == last.index && *entry != last)
-    })
 }
 
 /// Two servers with different voters could each win an election.
@@ -201,14 +125,6 @@ fn leader_lost_entry(_: &RaftModel, state: &State) -> bool {
     })
 }
 
-/// A snapshot is on its way to a server that has a later committed entry, and must keep that entry.
-fn snapshot_overtaken(_: &RaftModel, state: &State) -> bool {
-    deliveries(state, Kind::InstallSnapshot).any(|Delivery { message, receiver, .. }| {
-        let Body::InstallSnapshot { snapshot } = &message.body else { return false };
-        newest_commit(state).is_some_and(|it| it > snapshot.last && receiver.disk.log.covers(it))
-    })
-}
-
 /// A leader has confirmed a read that a follower has forwarded.
 fn read_confirmed(_: &RaftModel, state: &State) -> bool {
     state.network.iter_deliverable().any(|it| it.msg.kind() == Some(Kind::ReadIndexReply))
@@ -285,16 +201,6 @@ fn old_entry_on_quorum(_: &RaftModel, state: &State) -> bool {
     })
 }
 
-/// A follower's refusal names an entry that its disk lacks. The leader must not count that entry.
-fn refusal_ahead_of_disk(_: &RaftModel, state: &State) -> bool {
-    deliveries(state, Kind::AppendConflict).any(|Delivery { sender, message, .. }| {
-        let Body::AppendEntriesReply(AppendOutcome::Conflict { hint, .. }) = message.body else {
-            return false;
-        };
-        sender.node.log().covers(hint) && !sender.disk.log.covers(hint)
-    })
-}
-
 /// A leader has sent a change of voters, and has crashed before its own disk had that change.
 fn leader_lost_change(_: &RaftModel, state: &State) -> bool {
     former_leaders(state).any(|leader| {
@@ -360,23 +266,6 @@ fn read_after_lease(_: &RaftModel, state: &State) -> bool {
     expired.any(|s| s.node.leadership().is_some_and(|it| !it.reads.is_empty()))
 }
 
-/// A message of the protocol that is in flight.
-struct Delivery<'a> {
-    sender: &'a Server,
-    message: &'a Message,
-    receiver: &'a Server,
-}
-
-fn deliveries(state: &State, kind: Kind) -> impl Iterator<Item = Delivery<'_>> {
-    let of_kind = state.network.iter_deliverable().filter(move |it| it.msg.kind() == Some(kind));
-    of_kind.filter_map(|envelope| {
-        let Msg::Raft { message, .. } = envelope.msg else { return None };
-        let sender = &state.actor_states[usize::from(envelope.src)];
-        let receiver = &state.actor_states[usize::from(envelope.dst)];
-        Some(Delivery { sender, message, receiver })
-    })
-}
-
 fn leaderships(state: &State) -> impl Iterator<Item = &Leadership> {
     servers_of(state).filter_map(|s| s.node.leadership())
 }
@@ -386,10 +275,6 @@ fn former_leaders(state: &State) -> impl Iterator<Item = &Server> {
     servers_of(state).filter(|s| !s.node.is_leader() && s.past.led.contains(&term(s)))
 }
 
-fn is_candidate(server: &Server) -> bool {
-    server.node.role().name() == RoleName::Candidate
-}
-
 fn has_half_of_the_votes(server: &Server) -> bool {
     let Some(campaign) = server.node.campaign() else { return false };
     let members = &server.quorums.members;
@@ -397,25 +282,6 @@ fn has_half_of_the_votes(server: &Server) -> bool {
     // `granted` lacks the candidate's own vote.
     let votes = campaign.granted.len() + 1;
     is_candidate(server) && !members.is_joint() && 2 * votes == members.voters.len()
-}
-
-fn threatens(model: &RaftModel, rival: &Server, leader: &Server) -> bool {
-    leader.node.is_leader() && campaigns_beyond(model, rival, term(leader))
-}
-
-/// Whether the rival campaigns for a later term than this one, within the bounds.
-fn campaigns_beyond(model: &RaftModel, rival: &Server, beyond: Term) -> bool {
-    let wanted = match rival.node.role().name() {
-        RoleName::PreCandidate => term(rival).next(),
-        RoleName::Candidate => term(rival),
-        RoleName::Follower | RoleName::Leader => return false,
-    };
-    beyond < wanted && wanted <= model.cfg.max_term
-}
-
-/// In a joint configuration, these are the new half.
-fn newest_voters(server: &Server) -> Group {
-    Group::of(server.quorums.members.voters.iter().copied())
 }
 
 /// Only a restart makes a server forget a commit.

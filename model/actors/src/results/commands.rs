@@ -1,0 +1,39 @@
+//! The commands that a result tells the user to run next.
+
+use super::DEFAULT_SEED;
+use super::bounds::changed_bounds;
+use crate::{Bug, SCENARIOS, Scenario, WALKS};
+
+pub(super) const PROGRAM: &str = "cargo run -p quorate-actors --";
+
+/// The arguments that search this scenario again, with its bounds.
+pub(super) fn arguments(scenario: &Scenario, bug: Bug, seed: u64) -> String {
+    let mut words = vec![scenario.name.to_owned()];
+    words.extend(name_of(bug));
+    words.extend(changed_bounds(scenario));
+    if seed != DEFAULT_SEED {
+        words.push(format!("--seed {seed}"));
+    }
+    words.join(" ")
+}
+
+/// The command that looks for the harm of a step which the monitor has rejected in this scenario.
+pub(super) fn command_for_harm(scenario: &Scenario, bug: Bug, seed: u64) -> String {
+    let is_default = SCENARIOS.iter().chain(&WALKS).any(|it| it.name == scenario.name);
+    let is_unchanged = changed_bounds(scenario).is_empty() && seed == DEFAULT_SEED;
+
+    // The harm often lies in another scenario than the first wrong step.
+    let mut words = vec![PROGRAM.to_owned()];
+    if is_default && is_unchanged {
+        words.extend(name_of(bug));
+    } else {
+        words.push(arguments(scenario, bug, seed));
+    }
+
+    words.push("--no-refines".to_owned());
+    words.join(" ")
+}
+
+fn name_of(bug: Bug) -> Option<String> {
+    if bug == Bug::None { None } else { Some(format!("{bug:?}")) }
+}

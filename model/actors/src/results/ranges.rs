@@ -1,0 +1,114 @@
+//! The bounds of several searches together, as the range of each bound. `-v` has those of each search.
+
+use super::bounds::limits_of_behaviour;
+use super::text::{count, listed, wrapped};
+use crate::Scenario;
+
+/// A bound without a limit.
+const ANY: u64 = u64::MAX;
+
+/// A bound that every scenario has.
+struct Bound {
+    /// The noun for 1, and for any other number.
+    nouns: [&'static str; 2],
+    value: fn(&Scenario) -> u64,
+}
+
+const SIZES: [Bound; 3] = [
+    Bound { nouns: ["server", "servers"], value: |it| it.servers.ids().count() as u64 },
+    Bound { nouns: ["term", "terms"], value: |it| it.max_term.0 },
+    Bound { nouns: ["message in flight", "messages in flight"], value: |it| it.in_flight as u64 },
+];
+
+const EVENTS: [Bound; 4] = [
+    Bound { nouns: ["crash", "crashes"], value: |it| it.crashes.map_or(ANY, u64::from) },
+    Bound { nouns: ["command", "commands"], value: |it| it.commands.map_or(ANY, u64::from) },
+    Bound {
+        nouns: ["read by Read-Index", "reads by Read-Index"],
+        value: |it| it.reads.map_or(ANY, u64::from),
+    },
+    Bound {
+        nouns: ["change of voters", "changes of voters"],
+        value: |it| u64::from(it.new_voters.is_some()),
+    },
+];
+
+/// One paragraph on the searches of these scenarios.
+pub(super) fn bounds_of_searches(scenarios: &[Scenario]) -> String {
+    let ranges = |bounds: &[Bound]| {
+        listed(&Vec::from_iter(bounds.iter().map(|bound| range(bound, scenarios))))
+    };
+    let sizes = ranges(&SIZES);
+    let events = ranges(&EVENTS);
+
+    let mut sentences = vec![match scenarios {
+        [only] => format!(
+            "The search visits every state of the scenario `{}`. It has {sizes}.",
+            only.name
+        ),
+        _ => format!(
+            "The searches visit every state of {} scenarios. A scenario has {sizes}.",
+            scenarios.len()
+        ),
+    }];
+    sentences.push(format!("It allows {events}."));
+
+    if !scenarios.iter().any(|scenario| has_all_largest_bounds(scenario, scenarios)) {
+        sentences.push("No scenario has all of the largest bounds.".to_owned());
+    }
+    sentences.extend(features(scenarios));
+    sentences.push("A step that exceeds a bound is left out. -v prints all bounds.".to_owned());
+
+    wrapped(&sentences.join(" "), "")
+}
+
+/// Such as "2 to 5 servers".
+fn range(bound: &Bound, scenarios: &[Scenario]) -> String {
+    let least = scenarios.iter().map(bound.value).min().unwrap_or(0);
+    let most = largest(bound, scenarios);
+
+    let [singular, plural] = bound.nouns;
+    let noun = if most == 1 { singular } else { plural };
+    match most {
+        0 => format!("no {singular}"),
+        ANY if least == ANY => format!("any number of {noun}"),
+        ANY => format!("from {least} to any number of {noun}"),
+        _ if least == most => format!("{most} {noun}"),
+        _ if least + 1 == most => format!("{least} or {most} {noun}"),
+        _ => format!("{least} to {most} {noun}"),
+    }
+}
+
+fn largest(bound: &Bound, scenarios: &[Scenario]) -> u64 {
+    scenarios.iter().map(bound.value).max().unwrap_or(0)
+}
+
+fn has_all_largest_bounds(scenario: &Scenario, all: &[Scenario]) -> bool {
+    SIZES.iter().chain(&EVENTS).all(|bound| (bound.value)(scenario) == largest(bound, all))
+}
+
+/// What only some scenarios have, and how many of them have it.
+fn features(scenarios: &[Scenario]) -> Vec<String> {
+    let places = |has: fn(&Scenario) -> bool| match scenarios.iter().filter(|it| has(it)).count() {
+        0 => None,
+        _ if scenarios.len() == 1 => Some(String::new()),
+        number => Some(format!(" in {}", count(number as u64, "scenario"))),
+    };
+
+    let disks = places(|it| it.has_slow_disks);
+    let snapshots = places(|it| it.has_snapshots);
+    let clocks = places(|it| it.ticks > 0);
+    let limits = places(|it| !limits_of_behaviour(it).is_empty());
+
+    let sentences = [
+        disks.map(|places| format!("Disks are slow{places}.")),
+        snapshots.map(|places| format!("Servers take snapshots{places}.")),
+        clocks.map(|places| {
+            format!("Clocks run{places}, and stop early, which can limit the terms.")
+        }),
+        limits.map(|places| {
+            format!("Further limits apply{places}, for example on campaigns or on lost messages.")
+        }),
+    ];
+    sentences.into_iter().flatten().collect()
+}

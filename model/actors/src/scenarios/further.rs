@@ -1,0 +1,145 @@
+//! The scenarios that run only by name.
+
+use quorate_spec::{Duration, Term};
+
+use super::{COARSE, FINE, PLAIN, group};
+use crate::Scenario;
+
+/// These take seconds.
+pub const SMALL: [Scenario; 4] = [FIVE, VOTES, RESTART, OVERTAKE];
+
+/// These take up to minutes.
+pub const LARGE: [Scenario; 5] = [SHRINK, GROW, OUTAGE, CROSS, NEWCOMER];
+
+/// Three voters become five by joint consensus, and an election may interrupt that at any point.
+const FIVE: Scenario = Scenario {
+    name: "five",
+    witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "ElectedWhileJoint", "ChangeCompleted"],
+    servers: group(&[0, 1, 2, 3, 4]),
+    learners: group(&[3, 4]),
+    new_voters: Some(group(&[0, 1, 2, 3, 4])),
+    led: true,
+    max_term: Term(2),
+    in_flight: 1,
+    rivals: Some(group(&[0, 1])),
+    pre_candidates: Some(1),
+    sending: Some(Term(1)),
+    is_lossy: false,
+    ..PLAIN
+};
+
+/// Another name for `elect`.
+const VOTES: Scenario = Scenario {
+    name: "votes",
+    witnesses: &["RivalInLeadersTerm", "RestartedVoter"],
+    servers: group(&[0, 1, 2]),
+    max_term: Term(1),
+    in_flight: 1,
+    crashes: None,
+    ..PLAIN
+};
+
+/// A lease expires on coarse clocks, and any server crashes.
+const RESTART: Scenario = Scenario {
+    name: "restart",
+    witnesses: &["RivalDuringLease", "RivalOfHeardLeader", "LeaderLags", "RestartedVoter"],
+    servers: group(&[0, 1, 2]),
+    led: true,
+    max_term: Term(2),
+    in_flight: 1,
+    crashes: Some(1),
+    params: COARSE,
+    tick: Duration(2),
+    ticks: 3,
+    ..PLAIN
+};
+
+/// Two messages of an election overtake each other.
+const OVERTAKE: Scenario = Scenario {
+    name: "overtake",
+    witnesses: &["RivalInLeadersTerm"],
+    servers: group(&[0, 1, 2]),
+    max_term: Term(1),
+    in_flight: 2,
+    candidates: Some(2),
+    ..PLAIN
+};
+
+/// The leader removes both followers, and any server crashes.
+const SHRINK: Scenario = Scenario {
+    name: "shrink",
+    witnesses: &["WinnersDisagree", "LogsConflict", "ElectedWhileJoint", "LeaderDeposed"],
+    servers: group(&[0, 1, 2]),
+    new_voters: Some(group(&[0])),
+    led: true,
+    max_term: Term(2),
+    in_flight: 1,
+    crashes: Some(1),
+    params: COARSE,
+    tick: Duration(2),
+    ticks: 3,
+    candidates: Some(2),
+    ..PLAIN
+};
+
+/// Two voters become three, while a lease expires.
+const GROW: Scenario = Scenario {
+    name: "grow",
+    witnesses: &["LeaderDeposed", "ElectedWhileJoint", "ChangeCompleted"],
+    servers: group(&[0, 1, 2]),
+    voters: group(&[0, 1]),
+    new_voters: Some(group(&[0, 1, 2])),
+    led: true,
+    max_term: Term(2),
+    in_flight: 1,
+    params: COARSE,
+    tick: Duration(2),
+    ticks: 3,
+    candidates: Some(2),
+    ..PLAIN
+};
+
+/// A lease expires, and all servers crash.
+const OUTAGE: Scenario = Scenario {
+    name: "outage",
+    witnesses: &["LedAfterBlackout"],
+    servers: group(&[0, 1, 2]),
+    led: true,
+    max_term: Term(2),
+    in_flight: 1,
+    crashes: None,
+    params: COARSE,
+    tick: Duration(2),
+    ticks: 3,
+    ..PLAIN
+};
+
+/// A lease expires, with two messages in flight.
+const CROSS: Scenario = Scenario {
+    name: "cross",
+    witnesses: &["LeaderLags"],
+    servers: group(&[0, 1, 2]),
+    led: true,
+    max_term: Term(2),
+    in_flight: 2,
+    params: FINE,
+    ticks: 4,
+    ..PLAIN
+};
+
+/// Three voters become five, while an old and a new voter campaign.
+const NEWCOMER: Scenario = Scenario {
+    name: "newcomer",
+    witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "ElectedWhileJoint", "ChangeCompleted"],
+    servers: group(&[0, 1, 2, 3, 4]),
+    learners: group(&[3, 4]),
+    new_voters: Some(group(&[0, 1, 2, 3, 4])),
+    led: true,
+    max_term: Term(2),
+    in_flight: 1,
+    rivals: Some(group(&[1, 3])),
+    pre_candidates: Some(1),
+    sending: Some(Term(1)),
+    is_lossy: false,
+    ..PLAIN
+};

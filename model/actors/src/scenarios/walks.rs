@@ -1,0 +1,90 @@
+//! The bounds of the random walks, which no search could exhaust.
+
+use quorate_spec::{Duration, Term};
+
+use super::{FINE, NO_LEASE, group};
+use crate::Scenario;
+
+/// What the program and the tests sample by default.
+pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
+
+/// The base of every walk. `None` means "no limit": a walk may also ask for any members.
+const WALK: Scenario = Scenario {
+    name: "",
+    witnesses: &[],
+    is_monitored: true,
+    servers: group(&[0, 1, 2]),
+    voters: group(&[0, 1, 2]),
+    learners: group(&[]),
+    new_voters: None,
+    new_learners: group(&[]),
+    led: false,
+    max_term: Term(20),
+    in_flight: 16,
+    duplicates: false,
+    crashes: None,
+    loses_disks: false,
+    commands: None,
+    reads: None,
+    params: FINE,
+    tick: Duration(1),
+    ticks: 200,
+    has_slow_disks: true,
+    has_snapshots: true,
+    has_transfers: true,
+    steps: 1_000_000,
+    rivals: None,
+    candidates: None,
+    pre_candidates: None,
+    sending: None,
+    batch: None,
+    is_lossy: true,
+};
+
+/// Three voters with clocks and leases.
+const WALK3: Scenario = Scenario {
+    name: "walk3",
+    witnesses: &["RivalDuringLease", "RivalOfHeardLeader", "LeaderLags", "LogsConflict"],
+    servers: group(&[0, 1, 2]),
+    voters: group(&[0, 1, 2]),
+    params: FINE,
+    ticks: 200,
+    steps: 1_000_000,
+    ..WALK
+};
+
+/// The same, with two more servers that may join.
+const WALK5: Scenario = Scenario {
+    name: "walk5",
+    witnesses: &["RivalDuringLease", "RivalOfHeardLeader", "LeaderLags", "LogsConflict"],
+    servers: group(&[0, 1, 2, 3, 4]),
+    voters: group(&[0, 1, 2]),
+    params: FINE,
+    ticks: 200,
+    steps: 400_000,
+    ..WALK
+};
+
+/// Without clocks, elections and entries race far more often.
+const RACE3: Scenario = Scenario {
+    name: "race3",
+    witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "LeaderLags", "LogsConflict"],
+    servers: group(&[0, 1, 2]),
+    voters: group(&[0, 1, 2]),
+    params: NO_LEASE,
+    ticks: 0,
+    steps: 2_000_000,
+    ..WALK
+};
+
+/// The same, with five voters.
+const RACE5: Scenario = Scenario {
+    name: "race5",
+    witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "LeaderLags", "LogsConflict"],
+    servers: group(&[0, 1, 2, 3, 4]),
+    voters: group(&[0, 1, 2, 3, 4]),
+    params: NO_LEASE,
+    ticks: 0,
+    steps: 400_000,
+    ..WALK
+};

@@ -1,0 +1,42 @@
+//! What some state must show. A *witness* is a harmless event for which the bounds must leave room.
+
+mod events;
+mod stakes;
+
+use quorate_spec::{Kind, Message, RoleName};
+use stateright::Property;
+
+use crate::{Group, Msg, RaftModel, Server, State};
+pub(crate) use stakes::FURTHER_STAKES;
+pub use stakes::STAKES;
+
+/// The witnesses that put a property at stake, and then those of single scenarios.
+pub(crate) fn all() -> Vec<Property<RaftModel>> {
+    [stakes::all(), events::all()].concat()
+}
+
+/// A message of the protocol that is in flight.
+struct Delivery<'a> {
+    sender: &'a Server,
+    message: &'a Message,
+    receiver: &'a Server,
+}
+
+fn deliveries(state: &State, kind: Kind) -> impl Iterator<Item = Delivery<'_>> {
+    let of_kind = state.network.iter_deliverable().filter(move |it| it.msg.kind() == Some(kind));
+    of_kind.filter_map(|envelope| {
+        let Msg::Raft { message, .. } = envelope.msg else { return None };
+        let sender = &state.actor_states[usize::from(envelope.src)];
+        let receiver = &state.actor_states[usize::from(envelope.dst)];
+        Some(Delivery { sender, message, receiver })
+    })
+}
+
+fn is_candidate(server: &Server) -> bool {
+    server.node.role().name() == RoleName::Candidate
+}
+
+/// In a joint configuration, these are the new half.
+fn newest_voters(server: &Server) -> Group {
+    Group::of(server.quorums.members.voters.iter().copied())
+}
