@@ -97,9 +97,11 @@ impl<'a> Change<'a> {
     }
 
     /// The servers that have granted the round of votes or pre-votes that was open before the step.
+    /// The candidate is among them if it is a voter.
     pub(super) fn granters(&self, grant: Kind) -> Group {
         let earlier = self.old.node.campaign().into_iter().flat_map(|it| &it.granted);
-        Group::of(earlier.copied().chain(self.sender_of(grant))).with(self.id())
+        let own = Some(self.id()).filter(|id| self.old.quorums.members.is_voter(*id));
+        Group::of(earlier.copied().chain(self.sender_of(grant)).chain(own))
     }
 
     /// The entry up to which the server commits in this step.

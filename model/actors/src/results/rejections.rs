@@ -7,7 +7,7 @@ use quorate_spec::property::entry::guard_sentence;
 use quorate_spec::{Body, Configuration, Kind, NodeId, RoleName};
 
 use super::change::{Change, change_in, memory, written};
-use super::labels::{members, surplus, voters};
+use super::labels::{members, other_members_on_disk, surplus, voters};
 use super::story::Steps;
 use super::text::listed;
 use crate::monitor::Rejection;
@@ -62,14 +62,15 @@ pub(super) fn unrefined(run: &Steps) -> Option<String> {
 }
 
 /// The likely cause of the harm at the end of a run, and the numbers of the other rejected steps.
-/// The cause is the first step that `leads_to_harm`, or else the first rejected step.
-pub(super) fn cause(run: &Steps, leads_to_harm: &dyn Fn(&RejectedStep) -> bool) -> Option<String> {
+/// The cause is the step with this number, or else the first rejected step.
+pub(super) fn cause(run: &Steps, number: Option<usize>) -> Option<String> {
     let mut steps = rejected_steps(run);
     if steps.is_empty() {
         return None;
     }
 
-    let culprit = steps.remove(steps.iter().position(leads_to_harm).unwrap_or(0));
+    let position = steps.iter().position(|step| Some(step.number) == number);
+    let culprit = steps.remove(position.unwrap_or(0));
     let text = blame(run, &culprit);
 
     let others = steps.iter().filter(|step| step.number > 0);
@@ -128,6 +129,7 @@ fn hint(change: &Change, rejection: Rejection) -> Option<String> {
         Some("log_is_up_to_date") => older_log(change),
         Some("hard_state_to_write" | "log on disk") => unwritten(change),
         Some("enter_joint") => jump_of_voters(change),
+        Some("is_addressed") => Some("acts on a message for its former id".to_owned()),
         Some("conflicts") => altered_members(change),
         _ if rejection.claims.contains(Claim::DurableIndexSound) => {
             let index = change.new.node.durable_index();
@@ -177,8 +179,13 @@ fn older_log(change: &Change) -> Option<String> {
 
 /// What the server has in memory, but neither on disk nor in a pending write.
 fn unwritten(change: &Change) -> Option<String> {
-    let missing = surplus(&memory(change.new), &written(change.new))?;
-    Some(format!("has a disk that will lack {missing}"))
+    if let Some(missing) = surplus(&memory(change.new), &written(change.new)) {
+        return Some(format!("has a disk that will lack {missing}"));
+    }
+
+    let stored = other_members_on_disk(change.new)?;
+    let used = change.new.node.log().configuration();
+    Some(format!("has the {} in memory, but the {} on its disk", members(used), members(&stored)))
 }
 
 fn jump_of_voters(change: &Change) -> Option<String> {

@@ -5,7 +5,7 @@ use stateright::actor::ActorModelAction::Timeout;
 
 use super::change::{change_in, progress, progresses, server};
 use super::labels::{lasting, lease, other_members_on_disk, promise, voters};
-use super::rejections::{RejectedStep, cause, unrefined};
+use super::rejections::{cause, rejected_steps, unrefined};
 use crate::actor::actor_id;
 use crate::properties::{
     conflicting_commits, disjoint_quorums, disrupted_leader, hearers, losable_commit,
@@ -46,32 +46,31 @@ pub fn story(property: &str, run: &Steps) -> String {
     };
     let told = told.unwrap_or_else(|| format!("The last state of this run decides {property}."));
 
-    match cause(run, &|step| leads_to_harm(property, run, step)) {
+    let culprit = if property == "ElectionSafety" { cause_of_double_vote(run) } else { None };
+    match cause(run, culprit) {
         Some(cause) => format!("{told} {cause}"),
         None => told,
     }
 }
 
-/// Whether this rejected step is one that the harm needs. A bug that strikes at every vote also strikes
-/// in earlier terms, and at other servers than the one that votes twice.
-fn leads_to_harm(property: &str, run: &Steps, step: &RejectedStep) -> bool {
-    if property != "ElectionSafety" {
-        return true;
-    }
-
-    let Some((voter, first_vote)) = common_voter(run) else { return true };
-    step.server == voter && step.number >= first_vote
-}
-
-/// The voter that both leaders of one term have counted, and the step of its first vote in that term.
-fn common_voter(run: &Steps) -> Option<(NodeId, usize)> {
+/// The rejected step that let one server vote for both leaders of a term. A bug that strikes at every
+/// vote also strikes in earlier terms and at other servers, where it does no harm.
+fn cause_of_double_vote(run: &Steps) -> Option<usize> {
     let (a, b, term) = shared_term(run)?;
     let [one, other] = quorums("ElectionSafety", run)?;
     let voter = one.group.and(other.group).ids().next()?;
 
-    let has_vote =
-        |state: &State| [a, b].iter().any(|it| has_voted(server(state, voter), *it, term));
-    Some((voter, first(run, &has_vote)?))
+    let vote_for =
+        |candidate| first(run, &|state| has_voted(server(state, voter), candidate, term));
+    let mut votes = [vote_for(a)?, vote_for(b)?];
+    votes.sort_unstable();
+
+    let of_voter = rejected_steps(run).into_iter().filter(|step| step.server == voter);
+    let numbers = Vec::from_iter(of_voter.map(|step| step.number));
+
+    // One of the votes is wrong itself, or a step between them has lost the first.
+    let wrong_vote = votes.into_iter().find(|vote| numbers.contains(vote));
+    wrong_vote.or_else(|| numbers.into_iter().find(|number| (votes[0]..votes[1]).contains(number)))
 }
 
 /// The two quorums that the violation of this property is about, if it is about two.
@@ -208,6 +207,17 @@ fn overtaken(run: &Steps) -> Option<String> {
     let until = lease(holder)?;
     let term = *rival.past.led.last()?;
     let (electors, won) = election(run, id(rival), term)?;
+
+    if holder.now >= until {
+        return Some(format!(
+            "{:?} still serves reads when its clock shows {}, although its lease ends at {until}. \
+             {:?} has led term {term} since step {won}.",
+            id(holder),
+            holder.now,
+            id(rival)
+        ));
+    }
+
     let text = format!(
         "{:?} holds a lease {}, and its clock shows only {}, but {:?} has led term {term} since \
          step {won}",

@@ -7,6 +7,7 @@ use super::{Page, Position, Step};
 use crate::results::DEFAULT_SEED;
 use crate::results::commands::command_for_harm;
 use crate::results::diagram::diagram_of_steps;
+use crate::results::labels::background;
 use crate::{Bug, REFINES};
 
 /// Hides the parts of Stateright's page that would mislead. Its two lists of properties by state say
@@ -42,6 +43,9 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
         None => "No property is broken in this state.".into(),
     };
 
+    if let Some(text) = broken.and_then(|name| background(&page.scenario, page.bug, name)) {
+        verdict += &format!("<br>{text}");
+    }
     if broken == Some(REFINES) {
         let command = command_for_harm(&page.scenario, page.bug, DEFAULT_SEED);
         verdict += &format!("<br>To look for harm, run <code>{command}</code>");
