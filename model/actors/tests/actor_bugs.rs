@@ -3,7 +3,9 @@
 //! The longer tests of the model itself are in `model/testbed/tests`.
 
 use quorate_actors::results::{Outcome, Verdict, search, steps};
-use quorate_actors::{BUGS, Bug, SCENARIOS, STAKES, Scenario, model};
+use quorate_actors::{
+    BUGS, Bug, REFINES, SCENARIOS, STAKES, Scenario, model, model_for, property_names,
+};
 use stateright::Expectation;
 
 fn named(name: &str) -> Scenario {
@@ -11,7 +13,7 @@ fn named(name: &str) -> Scenario {
 }
 
 fn look_for(property: &str, scenario: &str, bug: Bug) -> Outcome {
-    search(model(named(scenario), bug), Some(property), 1, &|_| {})
+    search(model_for(named(scenario), bug, Some(property)), Some(property), 1, &|_| {})
 }
 
 #[test]
@@ -25,14 +27,42 @@ fn every_property_has_a_counterexample() {
         ("CommitSurvives", "unsynced", Bug::AcksBeforeDurable),
         ("StateMachineSafety", "command", Bug::IgnoresLogs),
         ("NoFatalError", "command", Bug::IgnoresLogs),
+        ("Refines", "elect", Bug::VotesTwice),
     ];
-    assert_eq!(bugs.map(|(property, ..)| property), STAKES.map(|(property, _)| property));
+    assert!(bugs.iter().map(|(property, ..)| *property).eq(property_names()));
 
     for (property, scenario, bug) in bugs {
         let outcome = look_for(property, scenario, bug);
         assert!(outcome.says(property, Verdict::Violated), "{bug:?} keeps {property}");
         assert_eq!(outcome.run.map(|run| run.property), Some(property));
     }
+}
+
+#[test]
+fn the_monitor_runs_unless_a_bug_or_another_property_asks_for_harm() {
+    for (bug, wanted, runs) in [
+        (Bug::None, None, true),
+        (Bug::None, Some(REFINES), true),
+        (Bug::VotesTwice, Some(REFINES), true),
+        (Bug::VotesTwice, None, false),
+        (Bug::None, Some("ElectionSafety"), false),
+        (Bug::None, Some("LeaderChanged"), false),
+    ] {
+        let model = model_for(named("elect"), bug, wanted);
+        let has_refines = model.properties.iter().any(|it| it.name == REFINES);
+        assert_eq!((model.cfg.is_monitored, has_refines), (runs, runs), "{bug:?} {wanted:?}");
+    }
+}
+
+#[test]
+fn the_monitor_finds_a_wrong_step_whose_harm_lies_beyond_the_bounds() {
+    // The harm needs a crash.
+    let scenario = Scenario { crashes: Some(0), witnesses: &[], ..named("elect") };
+    let check = |wanted| search(model_for(scenario, Bug::ForgetsVote, wanted), wanted, 1, &|_| {});
+
+    let without = check(None);
+    assert!(without.is_complete() && without.says(REFINES, Verdict::Unchecked));
+    assert!(check(Some(REFINES)).says(REFINES, Verdict::Violated));
 }
 
 #[test]
@@ -71,7 +101,8 @@ fn every_property_is_put_to_the_test() {
     let broken = Vec::from_iter(rows.flat_map(|(_, _, broken)| *broken));
     let needed = Vec::from_iter(SCENARIOS.iter().flat_map(|scenario| scenario.witnesses));
 
-    for property in &properties {
+    // Refines needs no witness, and nearly every bug breaks it.
+    for property in properties.iter().filter(|it| it.name != REFINES) {
         let name = &property.name;
         if property.expectation == Expectation::Always {
             assert!(broken.contains(&name), "add {name} to a row of BUGS with a default scenario");

@@ -45,6 +45,7 @@ break_rules! {
     promise_permits_campaign(now: Instant, until: Instant) -> Permit = Ok(());
     takes_entries_of(leader: Term, current: Term) -> Permit = Ok(());
     conflicts(existing: Option<Term>, arriving: Term) -> bool = false;
+    truncates_configuration(at: Index, keep: Index) -> bool = false;
     follower_commit(commit: Index, leader: Index, checked: Index) -> Index = commit.max(checked);
     acknowledged_at_once(checked: Index, durable: Index) -> Index = checked;
     own_match(durable: Index, last: Index) -> Index = last;
@@ -225,11 +226,11 @@ fn an_acknowledgement_before_the_write_shows_and_so_does_what_the_crash_loses() 
             &format!("n0 committed 2@t1 in step {}, on the word of {{n0, n1}}", run.lines.len()),
             "The disks of {n1, n2} lack that entry",
             "{n1, n2} could elect n1",
-            &format!("in step {early}: n1 acknowledges entry 2 before its disk has it"),
+            &format!("In step {early}, n1 breaks the rule `AckDurability`"),
         ],
     );
     assert_says(&run.take("n1 crashes"), &["n1 loses [2@t1]"]);
-    assert_says(&diagram(&run.model.cfg, &run.steps, None), &["before its disk", "loses [2@t1]"]);
+    assert_says(&diagram(&run.model.cfg, &run.steps, None), &["BREAKS A RULE", "loses [2@t1]"]);
 }
 
 #[test]
@@ -281,7 +282,7 @@ fn a_stale_read_shows_its_round_and_its_answer() {
         &run.story("NoStaleRead"),
         &[
             "n1 committed 2@t2 in step",
-            &format!("in step {joined}: n0 puts a read into round 1, which has already left"),
+            &format!("In step {joined}, n0 breaks the rule `round_of_read`"),
         ],
     );
 }
@@ -295,8 +296,35 @@ fn a_change_of_members_shows_the_learners_and_both_halves() {
     assert_says(&change, &["joint voters {n0} (old) and {n0} (new) with learners {n1, n2}"]);
 
     let step = run.lines.len();
-    let cause = format!("in step {step}: n0 goes from the voters {{n0, n1, n2}} to the joint");
-    assert_says(&run.story("QuorumIntersection"), &[&cause]);
+    let cause = format!("In step {step}, n0 breaks the rule `enter_joint`");
+    let hint = "Here n0 goes from the voters {n0, n1, n2} to the joint";
+    assert_says(&run.story("QuorumIntersection"), &[&cause, hint]);
+}
+
+#[test]
+fn a_commit_names_the_voters_that_its_own_step_has_appended() {
+    // Without slow disks, n0 appends two configurations in this step, and commits both alone.
+    let mut run = Run::start("eight", "enter_joint");
+    run.take("n0 is asked to change the voters to {n0}");
+
+    let commit = "n0 committed 3@t1 in step 1, on the word of {n0} of its voters {n0}.";
+    assert_says(&run.story("CommitSurvives"), &[commit]);
+}
+
+#[test]
+fn a_disk_with_other_voters_than_the_memory_shows() {
+    let mut run = Run::elected("truncates_configuration");
+    run.exchange("n0", "n1");
+    run.exchange("n0", "n2");
+    run.take("n0 is asked to change the voters to {n0}");
+
+    run.elect("n1", "n2");
+    run.ask("n1", "n0");
+    run.step_with("leaves the voters {n0, n1, n2} on its disk");
+
+    let (last, _) = &run.steps[run.lines.len()];
+    let n0 = format!("{:?}", last.actor_states[0]);
+    assert_says(&n0, &["joint voters", "other members than its memory: the voters {n0, n1, n2}"]);
 }
 
 #[test]
@@ -311,11 +339,12 @@ fn two_commits_at_one_index_lead_back_to_the_vote_for_a_shorter_log() {
     run.exchange("n2", "n1");
     run.elect("n2", "n1");
     let vote = run.step_with("n1 votes for n2 in t2");
-    let cause = format!("in step {vote}: n1 votes for a log that ends at 0@t0");
+    let cause = format!("In step {vote}, n1 breaks the rule `log_is_up_to_date`");
 
     run.ask("n2", "n1");
     let fatal = run.story("NoFatalError");
     assert_says(&fatal, &[&format!("n0 committed 1@t1 in step {first}"), "elected n2", &cause]);
+    assert_says(&fatal, &["Here n1 votes for a log that ends at 0@t0, although its own has 1@t1"]);
 
     // After a crash, n1 no longer knows of the commit.
     run.take("n1 crashes");
@@ -357,38 +386,41 @@ fn prop_no_step_of_the_sound_rules_is_blamed() {
 #[test]
 fn prop_the_first_step_that_breaks_a_rule_names_it() {
     let mut wrong = Vec::new();
-    for (rule, scenario, words) in [
-        ("log_is_up_to_date", "race3", "votes for a log that ends at"),
-        ("vote_is_free", "race3", "it votes for n"),
-        ("vote_while_pre_candidate", "race3", "forgets its vote"),
-        ("is_election_quorum", "race3", "no quorum of its voters"),
-        ("hard_state_to_write", "race3", "will lack its vote"),
-        ("needs", "race3", "before its disk has"),
-        ("counts_vote", "race3", "whose vote was of an earlier term"),
-        ("claims_handover", "race3", "claims a handover without"),
-        ("lease_survives", "walk3", "holds a lease after it has sent a TimeoutNow"),
-        ("promise_on_restart", "walk3", "does not promise to wait"),
-        ("promise_permits_pre_vote", "walk3", "grants a pre-vote while"),
-        ("promise_permits_campaign", "walk3", "campaigns while it hears a leader"),
-        ("takes_entries_of", "race3", "acts on a request of the past term"),
-        ("conflicts", "race3", "but does not take"),
-        ("follower_commit", "race3", "commits more than the leader"),
-        ("own_match", "race3", "commits when only"),
-        ("match_after", "race3", "without such an acknowledgement"),
-        ("may_commit", "race3", "an entry of an earlier term"),
-        ("has_committed_in_term", "race3", "before it has committed an entry of its term"),
-        ("follows_configuration", "race3", "before it has committed those of entry"),
-        ("read_index", "race3", "puts a read at entry"),
-        ("confirms_round", "race3", "before a quorum confirms"),
-        ("lease_start", "walk3", "a tick it has not answered"),
-        ("lease_end", "walk3", "after the last request that a quorum answered"),
-        ("may_hold_lease", "walk3", "takes a lease before"),
+    for (rule, scenario, guard) in [
+        ("log_is_up_to_date", "race3", "log_is_up_to_date"),
+        ("vote_is_free", "race3", "vote_is_free"),
+        ("vote_while_pre_candidate", "race3", "vote"),
+        ("is_election_quorum", "race3", "tally_pre_votes"),
+        ("hard_state_to_write", "race3", "hard_state_to_write"),
+        ("needs", "race3", "VoteDurability"),
+        ("counts_vote", "race3", "counts_vote"),
+        ("claims_handover", "race3", "claims_handover"),
+        ("lease_survives", "walk3", "lease_survives"),
+        ("promise_on_restart", "walk3", "promise_on_restart"),
+        ("promise_permits_pre_vote", "walk3", "promise_permits_pre_vote"),
+        ("promise_permits_campaign", "walk3", "promise_permits_campaign"),
+        ("takes_entries_of", "race3", "takes_entries_of"),
+        ("conflicts", "race3", "conflicts"),
+        ("follower_commit", "race3", "follower_commit"),
+        ("own_match", "race3", "is_quorum"),
+        ("match_after", "race3", "counts_answer"),
+        ("may_commit", "race3", "may_commit"),
+        ("has_committed_in_term", "race3", "has_committed_in_term"),
+        ("follows_configuration", "race3", "follows_configuration"),
+        ("read_index", "race3", "read_index"),
+        ("confirms_round", "race3", "confirms_round"),
+        ("lease_start", "walk3", "confirms"),
+        ("lease_end", "walk3", "lease_end"),
+        ("may_hold_lease", "walk3", "read_index"),
     ] {
         let mut run = Run::start(scenario, rule);
         let line = (0..3000).find_map(|seed| run.wander(seed));
-        if !line.as_ref().is_some_and(|line| line.contains(words)) {
-            wrong.push((rule, line));
+        assert!(line.is_some(), "the monitor accepts a broken {rule}");
+
+        let story = run.story("Refines");
+        if !story.contains(&format!("breaks the rule `{guard}`")) {
+            wrong.push((rule, story));
         }
     }
-    assert_eq!(wrong, []);
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }

@@ -132,6 +132,68 @@ fn the_page_has_words_for_a_lost_disk_a_handover_and_a_snapshot_with_new_voters(
 }
 
 #[test]
+fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
+    let pages: [(&str, &[&str]); 5] = [
+        (
+            "CommitsOldTerms",
+            &["CommitSurvives is broken", "commits entry 2@t1", "Figure 8", "`may_commit`"],
+        ),
+        ("AnswersForTheLost", &["ElectionSafety is broken", "loses its disk", "for its former id"]),
+        (
+            "LeaseAfterAbort",
+            &["LeaseExclusive is broken", "gives up its handover", "`lease_survives`"],
+        ),
+        (
+            "TakesTermOfSnapshot",
+            &["ElectionSafety is broken", "installs the snapshot", "falls back to t1"],
+        ),
+        (
+            "CountsOwnVoteAtOnce",
+            &["ElectionSafety is broken", "crashes", "own vote, which its disk lacks"],
+        ),
+    ];
+
+    for (bug, words) in pages {
+        let explorer = Explorer::open(ACTORS, bug);
+        let page = explorer.shown(&explorer.path);
+
+        assert_says(&page, words);
+        assert_says(&page, &["BREAKS A RULE"]);
+
+        // The search had no monitor.
+        assert!(!page.contains("Always Refines"), "{page}");
+    }
+}
+
+#[test]
+fn the_page_tells_a_failure_of_refines_in_words() {
+    let explorer = Explorer::open(ACTORS, "VotesTwice Refines");
+    let words = [
+        "breaks the rule `vote_is_free`: A server votes for at most one candidate in a term.",
+        "That need not mean harm.",
+        "quorate-actors -- VotesTwice --no-refines",
+    ];
+
+    assert_says(&explorer.said, &words);
+    assert_says(&explorer.shown(&explorer.path), &words);
+    assert_says(&explorer.shown(&explorer.path), &["Refines is broken", "BREAKS A RULE"]);
+}
+
+#[test]
+fn no_arrow_crosses_a_clock() {
+    let explorer = Explorer::open(ACTORS, "transfer LongLease");
+    let page = explorer.shown(&explorer.path);
+    let numbers_after = |start: &str| {
+        let values = page.split(start).skip(1).filter_map(|rest| rest.split('\'').next());
+        Vec::from_iter(values.map(|value| value.parse::<usize>().expect("a number")))
+    };
+
+    let ends_of_lines = [numbers_after(" x1='"), numbers_after(" x2='")].concat();
+    let clocks = numbers_after("class='clock' x='");
+    assert!(!clocks.is_empty() && clocks.iter().min() > ends_of_lines.iter().max(), "{page}");
+}
+
+#[test]
 fn the_phantom_leader_opens_in_the_explorer() {
     let explorer = Explorer::open(PHANTOM, "LongLease");
     assert_says(&explorer.get("/.status"), &[&format!(r#""Linearizable","{}""#, explorer.path)]);

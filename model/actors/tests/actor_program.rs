@@ -113,6 +113,7 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
         (LOST_PROMISE, "lost in a crash"),
         ("ChangesInOneStep ElectionSafety", "these two quorums share no server"),
         ("ForgetsVote", "crashed, and voted for both"),
+        ("install ForgetsVote", "In step 10, n0 breaks the rule `hard_state_to_write`"),
         ("CountsOldVotes", "vote was of an earlier term"),
         ("LeaseBeforeOwnCommit LinearizableRead", "so a read there misses the entry"),
         ("race3 VotesTwice ElectionSafety --seed 2", "explore race3 VotesTwice --seed 2"),
@@ -139,7 +140,7 @@ fn a_leader_that_believes_an_acknowledgement_is_not_blamed() {
 
 #[test]
 fn the_bounds_name_the_steps_that_they_leave_out() {
-    let (text, fits) = printed(&run("wipe eight --terms 1 -v"));
+    let (text, fits) = printed(&run("wipe eight twice restart --terms 1 -v"));
     assert!(fits, "{text}");
 
     for limit in [
@@ -149,6 +150,9 @@ fn the_bounds_name_the_steps_that_they_leave_out() {
         "a request takes every entry that is due",
         "A request has at most 1 entry.",
         "A crash destroys the disk",
+        "It stays in flight until it is lost, so its answer needs a place of its own.",
+        "Clocks go from 10 to 16 in steps of 2, at most 2 apart.",
+        "Without clocks, NonDisruption is not checked.",
     ] {
         assert!(text.contains(limit), "{limit}: {text}");
     }
@@ -229,7 +233,7 @@ fn wrong_arguments_are_named() {
         ("shrunk", "Did you mean shrink?"),
         ("longlease", "Did you mean LongLease?"),
         ("ELECTIONSAFETY", "Did you mean ElectionSafety?"),
-        ("CommitsOldTerms", "quorate-model"),
+        ("TruncationKeepsConfiguration", "quorate-model"),
         ("NoPreVote LongLease", "at most one bug"),
         ("--seed many", "needs a whole number"),
         ("explore NoPreVote --address", "needs HOST:PORT"),

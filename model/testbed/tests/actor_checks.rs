@@ -1,7 +1,9 @@
 //! Checks the actor model itself: each planted bug has a counterexample, and no reduction hides one.
 
-use quorate_actors::results::{Outcome, search};
-use quorate_actors::{BUGS, Bug, STAKES, Scenario, model, symmetry};
+use quorate_actors::results::{Outcome, grouped, search};
+use quorate_actors::{
+    BUGS, Bug, REFINES, SCENARIOS, Scenario, model, model_for, property_names, symmetry,
+};
 use serde_json::Value;
 use stateright::util::HashableHashSet;
 use stateright::{Checker, HasDiscoveries, Model, Path};
@@ -10,13 +12,18 @@ fn named(name: &str) -> Scenario {
     Scenario::named(name).expect("the scenario exists")
 }
 
+fn recorded() -> Value {
+    serde_json::from_str(include_str!("../../actors.json")).expect("JSON")
+}
+
 fn look_for(property: &str, scenario: &str, bug: Bug) -> Outcome {
-    search(model(named(scenario), bug), Some(property), 1, &|_| {})
+    search(model_for(named(scenario), bug, Some(property)), Some(property), 1, &|_| {})
 }
 
 /// Only asks Stateright, because a short run takes longer to find.
 fn breaks(bug: Bug, property: &'static str, scenario: Scenario) -> bool {
-    let checker = model(scenario, bug).checker().symmetry_fn(symmetry(&scenario));
+    let model = model_for(scenario, bug, Some(property));
+    let checker = model.checker().symmetry_fn(symmetry(&scenario));
     let checker = checker.finish_when(HasDiscoveries::AnyOf([property].into())).spawn_dfs();
     checker.join().discovery(property).is_some()
 }
@@ -33,8 +40,78 @@ fn every_bug_has_a_counterexample() {
 }
 
 #[test]
+fn every_broken_rule_also_breaks_refines() {
+    // Without pre-vote, the protocol follows the proof of another setting.
+    for &(bug, scenario, _) in BUGS.iter().filter(|(bug, ..)| *bug != Bug::NoPreVote) {
+        assert!(breaks(bug, REFINES, named(scenario)), "{bug:?} in {scenario}");
+    }
+}
+
+/// The cells of each row in the README's table of scenarios.
+fn table_of_scenarios() -> Vec<Vec<&'static str>> {
+    let page = include_str!("../../actors/README.md");
+    let table = page.lines().skip_while(|line| !line.starts_with("| scenario |"));
+    let rows = table.take_while(|line| line.starts_with('|')).skip(2);
+
+    let cells =
+        |row: &'static str| row.trim_matches('|').split('|').map(|it| it.trim_matches([' ', '`']));
+    rows.map(|row| cells(row).collect()).collect()
+}
+
+#[test]
+fn the_table_of_scenarios_has_the_bounds_and_the_states_of_the_code() {
+    let rows = table_of_scenarios();
+    assert_eq!(rows.len(), SCENARIOS.len());
+
+    let recorded = recorded();
+    for (position, (row, scenario)) in rows.iter().zip(SCENARIOS).enumerate() {
+        let states = recorded["scenarios"][position]["states"].as_u64().expect("a number");
+        let rivals = scenario.rivals.map_or("all".to_owned(), |rivals| format!("{rivals:?}"));
+        let bounds = [
+            scenario.servers.ids().count().to_string(),
+            scenario.max_term.0.to_string(),
+            scenario.in_flight.to_string(),
+            rivals.trim_matches(['{', '}']).to_owned(),
+            if scenario.is_lossy { "yes" } else { "no" }.to_owned(),
+            grouped(states as usize),
+        ];
+        assert_eq!(row[0], scenario.name);
+        assert_eq!(row[2..8], bounds, "{}", scenario.name);
+
+        for (word, has_it) in [
+            ("crash", scenario.crashes != Some(0)),
+            ("command", scenario.commands != Some(0)),
+            ("slow disk", scenario.has_slow_disks),
+            ("snapshot", scenario.has_snapshots),
+            ("lease", scenario.ticks > 0),
+            ("Read-Index", scenario.reads != Some(0)),
+        ] {
+            assert_eq!(row[1].contains(word), has_it, "{word} in {}", scenario.name);
+        }
+    }
+}
+
+#[test]
+fn each_bug_to_try_does_harm_in_its_scenario() {
+    let mut harmless = Vec::new();
+    for row in table_of_scenarios() {
+        let scenario = named(row[0]);
+        let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == row[8]);
+
+        let checker = model(scenario, bug.expect("the bug exists")).checker();
+        let checker = checker.symmetry_fn(symmetry(&scenario));
+        let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
+
+        if property_names().all(|property| checker.discovery(property).is_none()) {
+            harmless.push(format!("{} {}", row[0], row[8]));
+        }
+    }
+    assert!(harmless.is_empty(), "{harmless:#?}");
+}
+
+#[test]
 fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
-    let own_bugs: [(&str, &[Bug]); 8] = [
+    let own_bugs: [(&str, &[Bug]); 9] = [
         ("ElectionSafety", &[Bug::VotesTwice]),
         ("QuorumIntersection", &[Bug::NoJointConsensus]),
         ("LeaseExclusive", &[Bug::LongLease]),
@@ -44,10 +121,11 @@ fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
         ("CommitSurvives", &[Bug::IgnoresLogs]),
         ("StateMachineSafety", &[Bug::IgnoresLogs]),
         ("NoFatalError", &[Bug::IgnoresLogs]),
+        ("Refines", &[Bug::ForgetsVote]),
     ];
-    assert_eq!(own_bugs.map(|(property, _)| property), STAKES.map(|(property, _)| property));
+    assert!(own_bugs.iter().map(|(property, _)| *property).eq(property_names()));
 
-    let recorded: Value = serde_json::from_str(include_str!("../../actors.json")).expect("JSON");
+    let recorded = recorded();
     let mut unbroken = Vec::new();
     for scenario in recorded["scenarios"].as_array().expect("a list") {
         let name = scenario["name"].as_str().expect("a text");

@@ -125,7 +125,10 @@ fn rules(rejection: Rejection) -> Vec<Rule> {
 /// The facts behind the monitor's finding, as a phrase whose subject is the server.
 fn hint(change: &Change, rejection: Rejection) -> Option<String> {
     match rejection.guard {
-        Some("is_quorum") => too_few_votes(change).or_else(|| too_few_copies(change)),
+        Some("counts_vote") => late_vote(change),
+        Some("is_quorum") => {
+            late_vote(change).or_else(|| too_few_votes(change)).or_else(|| too_few_copies(change))
+        }
         Some("log_is_up_to_date") => older_log(change),
         Some("hard_state_to_write" | "log on disk") => unwritten(change),
         Some("enter_joint") => jump_of_voters(change),
@@ -137,6 +140,14 @@ fn hint(change: &Change, rejection: Rejection) -> Option<String> {
         }
         _ => None,
     }
+}
+
+fn late_vote(change: &Change) -> Option<String> {
+    let voter = change.sender_of(Kind::VoteGrant)?;
+    let (_, message) = change.received?;
+
+    let is_late = message.term < change.old.node.current_term();
+    is_late.then(|| format!("counts {voter:?}, whose vote was of an earlier term"))
 }
 
 fn too_few_votes(change: &Change) -> Option<String> {
