@@ -60,6 +60,11 @@ pub(crate) fn is_standard_output(path: &Path) -> bool {
     (path == Path::new("-") || is_link) && !io::stdout().is_terminal()
 }
 
+/// Whether the path is `-`, and the standard output is a terminal.
+pub(crate) fn is_dash_on_terminal(path: &Path) -> bool {
+    path == Path::new("-") && io::stdout().is_terminal()
+}
+
 /// Whether the path means the standard output, and the standard error goes there too.
 pub(crate) fn gets_errors(path: &Path) -> bool {
     is_standard_output(path) && fstat(io::stderr()).is_ok_and(is_output_file)
@@ -73,6 +78,18 @@ fn is_output_file(file: Stat) -> bool {
 pub(crate) fn temporary() -> io::Result<File> {
     let advice = "set TMPDIR to a folder in which this user can write";
     tempfile::tempfile().map_err(|error| io::Error::other(format!("{error}: {advice}")))
+}
+
+/// Adds advice to an error of a [`temporary`] file, if that file cannot grow.
+pub(crate) fn blame_temporary_folder(error: io::Error) -> io::Error {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    if !matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge) {
+        return error;
+    }
+
+    let folder = std::env::temp_dir();
+    let advice = "Set TMPDIR to a folder with room for the whole backup";
+    io::Error::other(format!("{error}, in the temporary folder {}. {advice}", folder.display()))
 }
 
 fn copy_to_output(file: &mut File) -> io::Result<()> {

@@ -39,7 +39,10 @@ pub(crate) fn read_pem(flag: &str, file: &Path) -> Result<Vec<u8>, String> {
 pub(crate) fn read_secret(kind: &str, file: &Path) -> Result<Vec<u8>, String> {
     std::fs::read(file).map_err(|error| match is_file_name(file) {
         true => format!("cannot read the {kind} file {}: {error}", file.display()),
-        false => format!("cannot read the {kind} file: {error}. Give its path, not its content"),
+        false => format!(
+            "cannot read the {kind} file: {error}. Its name is hidden, because it may be a secret. \
+             Give the file's path, not its content"
+        ),
     })
 }
 

@@ -17,14 +17,16 @@ use super::client::{AdminClient, AdminTarget};
 use super::{print, show};
 use crate::admin::report::Restored;
 use crate::admin::stream::{self, STALL};
-use crate::files::{DraftFile, is_standard_output, temporary};
+use crate::files::{
+    DraftFile, blame_temporary_folder, is_dash_on_terminal, is_standard_output, temporary,
+};
 use crate::store::{backup, count};
 use crate::{CommandError, logging};
 
 /// Saves all keys to a file, while the cluster works
 #[derive(Args, Debug)]
 pub(crate) struct Backup {
-    /// The file for the backup. `-` is the standard output, unless that is a terminal
+    /// The file for the backup. `-` is the standard output, which must not be a terminal
     pub(crate) file: PathBuf,
     /// Fails if the file exists. Without this flag, the new backup replaces it once it is complete
     #[arg(long)]
@@ -54,6 +56,8 @@ struct Saved<'a> {
 impl Backup {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Backup { file, keep_existing, target } = self;
+        refuse_terminal(&file)?;
+
         let client = AdminClient::new(&target)?;
         let mut draft = begin(&file, keep_existing)?;
 
@@ -62,7 +66,7 @@ impl Backup {
             let stalled = |_| "the node sends no more of the backup: try again";
             while let Some(frame) = timeout(STALL, body.frame()).await.map_err(stalled)? {
                 let bytes = frame?.into_data().unwrap_or_default();
-                draft.file.write_all(&bytes).map_err(|error| unwritable(&file, &error))?;
+                draft.file.write_all(&bytes).map_err(|error| unwritable_draft(&file, error))?;
                 client.moved.fetch_add(bytes.len() as u64, Relaxed);
             }
             Ok(())
@@ -109,7 +113,7 @@ fn open(file: &Path) -> io::Result<File> {
     }
 
     let mut copy = temporary()?;
-    io::copy(&mut io::stdin(), &mut copy)?;
+    io::copy(&mut io::stdin(), &mut copy).map_err(blame_temporary_folder)?;
     Ok(copy)
 }
 
@@ -120,6 +124,18 @@ pub(super) fn report(file: &Path, line: &str) -> Result<(), CommandError> {
     }
     logging::say(&format!("{line}\n"));
     Ok(())
+}
+
+/// Refuses to write a backup to `-` on a terminal. Under `ssh -t … > file`, the operator expects the
+/// backup in `file`, and a success would hide that it is not there.
+pub(super) fn refuse_terminal(file: &Path) -> Result<(), CommandError> {
+    if !is_dash_on_terminal(file) {
+        return Ok(());
+    }
+
+    let error = "the standard output is a terminal, which cannot take a backup. Redirect it, and leave \
+                 out -t under `ssh -t` or `kubectl exec -t`. For a file named -, write ./-";
+    Err(error.into())
 }
 
 /// Begins the file of a backup.
@@ -144,7 +160,13 @@ pub(super) fn finish(mut draft: DraftFile, file: &Path) -> Result<u64, CommandEr
     finished.map_err(|error| unwritable(file, &error))
 }
 
-pub(super) fn unwritable(file: &Path, error: &io::Error) -> CommandError {
+/// The error of a write to the draft. The draft of the standard output is a temporary file.
+pub(super) fn unwritable_draft(file: &Path, error: io::Error) -> CommandError {
+    let error = if is_standard_output(file) { blame_temporary_folder(error) } else { error };
+    unwritable(file, &error)
+}
+
+fn unwritable(file: &Path, error: &io::Error) -> CommandError {
     format!("cannot write {}: {error}", file.display()).into()
 }
 

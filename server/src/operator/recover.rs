@@ -8,7 +8,7 @@ use quorate::tcp::ClusterId;
 use quorate::{NodeId, Salvage, Salvaged};
 use serde::Serialize;
 
-use super::backup::{begin, finish, report, unwritable};
+use super::backup::{begin, finish, refuse_terminal, report, unwritable_draft};
 use crate::serve::options::SESSIONS;
 use crate::store::{Store, count};
 use crate::{CommandError, logging};
@@ -16,7 +16,7 @@ use crate::{CommandError, logging};
 /// Saves the data of one stopped node, after a majority of the nodes was lost for good
 #[derive(Args, Debug)]
 pub(crate) struct Recover {
-    /// The file for the backup. `-` is the standard output, unless that is a terminal
+    /// The file for the backup. `-` is the standard output, which must not be a terminal
     pub(crate) file: PathBuf,
     /// The node's number
     #[arg(long)]
@@ -70,6 +70,7 @@ any node that is no old copy, whatever its term and index.
 impl Recover {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Recover { file, id, data, cluster, intact_part, keep_existing, yes, json } = self;
+        refuse_terminal(&file)?;
         if !yes {
             confirm()?;
         }
@@ -93,7 +94,7 @@ impl Recover {
         }
 
         let found = store.now();
-        found.write_backup(&mut draft.file).map_err(|error| unwritable(&file, &error))?;
+        found.write_backup(&mut draft.file).map_err(|error| unwritable_draft(&file, error))?;
         finish(draft, &file)?;
 
         let result = RecoveryResult {

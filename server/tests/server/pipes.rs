@@ -115,16 +115,93 @@ fn a_restore_reads_the_standard_input_and_not_an_earlier_file() {
     assert_eq!(client.insist("GET colour"), "$5\r\nstale\r\n");
 }
 
+/// Runs the line on a terminal. Returns its exit code, and what the terminal has shown.
+fn on_terminal(cluster: &Cluster, line: &str) -> (Option<i32>, String) {
+    let output = shell(cluster, &format!("script -qec '{line}' /dev/null")).output().unwrap();
+    (output.status.code(), String::from_utf8(output.stdout).unwrap())
+}
+
 #[test]
-fn on_a_terminal_the_dash_is_a_file() {
+fn a_dash_is_refused_if_the_standard_output_is_a_terminal() {
+    if !has("script", "bsdutils") {
+        return;
+    }
+    let mut cluster = node_with_a_key();
+    let backup = on_terminal(&cluster, "$Q backup -");
+
+    cluster.stop(1);
+    let confirmed = on_terminal(&cluster, "$Q recover - --id 1 --data 1 --yes");
+    let unconfirmed = on_terminal(&cluster, "echo yes | $Q recover - --id 1 --data 1");
+
+    for (code, shown) in [backup, confirmed, unconfirmed] {
+        assert_eq!(code, Some(1), "{shown}");
+        assert!(shown.contains("ssh -t") && shown.contains("./-"), "{shown}");
+        assert!(!shown.contains("Type yes"), "{shown}");
+    }
+    assert!(!cluster.folder.path().join("-").exists());
+}
+
+#[test]
+fn a_terminal_refuses_neither_a_named_file_nor_a_redirected_output() {
+    if !has("script", "bsdutils") {
+        return;
+    }
+    let saves_the_backup = |cluster: &Cluster, command: &str| {
+        for (rest, file) in [("./-", "-"), ("- > copy", "copy"), ("- | cat > copy", "copy")] {
+            let (code, shown) = on_terminal(cluster, &format!("rm -f ./{file}; {command} {rest}"));
+            assert_eq!(code, Some(0), "{shown}");
+            assert_eq!(content(cluster, file), content(cluster, "expected"), "{command} {rest}");
+        }
+    };
+
+    let mut cluster = node_with_a_key();
+    saves_the_backup(&cluster, "$Q backup");
+
+    cluster.stop(1);
+    saves_the_backup(&cluster, "$Q recover --id 1 --data 1 --yes");
+}
+
+#[test]
+fn on_a_terminal_a_restore_takes_the_dash_for_a_file() {
     if !has("script", "bsdutils") {
         return;
     }
     let cluster = node_with_a_key();
-    let line = "script -qec '$Q backup - && $Q restore - --overwrite' /dev/null";
-    let shown = String::from_utf8(succeed(&cluster, line).stdout).unwrap();
-    assert!(shown.contains("Restored 1 key"), "{shown}");
-    assert_eq!(content(&cluster, "-"), content(&cluster, "expected"));
+    let (code, shown) = on_terminal(&cluster, "cp expected ./- && $Q restore - --overwrite");
+    assert!(code == Some(0) && shown.contains("Restored 1 key"), "{shown}");
+}
+
+/// No file can grow after these words, as on a full disk. Pipes still work.
+const WITHOUT_ROOM: &str = "trap '' XFSZ; ulimit -f 0;";
+
+#[test]
+fn an_error_names_tmpdir_if_that_folder_has_no_room() {
+    let names_tmpdir = |cluster: &Cluster, line: &str| {
+        let error = error_of(&mut shell(cluster, &format!("{WITHOUT_ROOM} {line}")));
+        assert!(error.contains("TMPDIR"), "{line}: {error}");
+    };
+
+    let mut cluster = node_with_a_key();
+    names_tmpdir(&cluster, "$Q backup -");
+    names_tmpdir(&cluster, "$Q restore - --overwrite < expected");
+
+    cluster.stop(1);
+    names_tmpdir(&cluster, "$Q recover - --id 1 --data 1 --yes");
+}
+
+#[test]
+fn an_error_of_another_file_does_not_name_tmpdir() {
+    let cluster = node_with_a_key();
+    let named_file = format!("{WITHOUT_ROOM} $Q backup copy");
+
+    for (line, cause) in [
+        (named_file.as_str(), "File too large"),
+        ("$Q backup - > /dev/full", "No space left"),
+        ("$Q restore - < .", "Is a directory"),
+    ] {
+        let error = error_of(&mut shell(&cluster, line));
+        assert!(error.contains(cause) && !error.contains("TMPDIR"), "{line}: {error}");
+    }
 }
 
 #[test]

@@ -176,10 +176,11 @@ fn a_missing_file_is_named_unless_its_name_may_be_the_secret() {
         for secret in [PASSWORD, &files.base64(), &format!("/{PASSWORD}")] {
             let error = files.error_of(files.serve().env(variable(flag), secret));
             assert!(error.contains("not its content"), "{flag}: {error}");
+            assert!(error.contains("hidden, because it may be a secret"), "{flag}: {error}");
         }
         for name in ["absent.pem", "absent.toml", "./absent", text(&in_folder)] {
             let error = files.error_of(files.serve().env(variable(flag), name));
-            assert!(error.contains(name), "{flag}: {error}");
+            assert!(error.contains(name) && !error.contains("hidden"), "{flag}: {error}");
         }
     }
 }
