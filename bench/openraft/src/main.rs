@@ -12,28 +12,28 @@
 //! The program writes some hundred MiB to a new folder inside FOLDER (default: the current one),
 //! and removes it at the end. The exit code is 0, or 1 if the disk, the network or a node failed.
 
-mod alpha;
 mod connections;
 mod contender;
 mod link;
 mod load;
 mod ours;
 mod report;
+mod theirs;
 mod wal;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use self::alpha::Alpha;
 use self::contender::Operation;
 use self::ours::Ours;
 use self::report::{Line, Report, Side};
+use self::theirs::Theirs;
 use quorate_bench::machine::Limit;
 use quorate_bench::{Failure, cluster, machine};
 
 const ALL: [u64; 3] = [1, 2, 3];
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
-const NAMES: [&str; 2] = ["quorate", "openraft 0.10.0-alpha.37"];
+const NAMES: [&str; 2] = ["quorate", "openraft 0.10.2"];
 
 /// The command line arguments.
 struct Arguments {
@@ -49,7 +49,7 @@ async fn main() -> Result<(), Failure> {
     let folder = tempfile::Builder::new().prefix("peers-").tempdir_in(folder)?;
     let before = Limit::measured(folder.path(), span)?;
     let ours = Ours::open(folder.path()).await?;
-    let alpha = Alpha::open(folder.path()).await?;
+    let theirs = Theirs::open(folder.path()).await?;
 
     let mut lines = Vec::new();
     for operation in [Operation::Proposal, Operation::Read] {
@@ -58,7 +58,7 @@ async fn main() -> Result<(), Failure> {
             for _ in 0..rounds {
                 let [first, second] = &mut sides;
                 first.rounds.push(load::measure(&ours, operation, clients, span).await?);
-                second.rounds.push(load::measure(&alpha, operation, clients, span).await?);
+                second.rounds.push(load::measure(&theirs, operation, clients, span).await?);
             }
             lines.push(Line { operation, clients, sides: sides.into() });
             eprintln!("{} of 8 lines", lines.len());
@@ -66,7 +66,7 @@ async fn main() -> Result<(), Failure> {
     }
 
     ours.close().await;
-    alpha.close().await?;
+    theirs.close().await?;
     let after = Limit::measured(folder.path(), span)?;
     let load = machine::load();
     let peak = machine::peak_memory();

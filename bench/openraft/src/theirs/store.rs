@@ -8,11 +8,9 @@ use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::{Stream, StreamExt};
-use openraft_alpha::alias::{
-    EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
-};
-use openraft_alpha::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
-use openraft_alpha::{EntryPayload, LogState, OptionalSend, RaftLogReader, RaftSnapshotBuilder};
+use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
+use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader, RaftSnapshotBuilder};
 
 use super::Types;
 use crate::wal::{self, Wal};

@@ -1,4 +1,4 @@
-//! The next release of openraft: three nodes in this process, connected by TCP, each with its own
+//! The cluster of openraft: three nodes in this process, connected by TCP, each with its own
 //! log file.
 
 mod network;
@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft_alpha::{BasicNode, Config, Raft, ReadPolicy, SnapshotPolicy};
+use openraft::{BasicNode, Config, Raft, ReadPolicy, SnapshotPolicy};
 
 use self::store::{Machine, Store};
 use crate::connections::{AddressTable, Connections};
@@ -17,7 +17,7 @@ use crate::contender::{Contender, Operation};
 use crate::wal::Wal;
 use crate::{ALL, Failure};
 
-openraft_alpha::declare_raft_types!(
+openraft::declare_raft_types!(
     /// Commands are bytes, and responses are empty.
     pub(crate) Types:
         D = Command,
@@ -35,13 +35,13 @@ impl std::fmt::Display for Command {
 }
 
 /// A cluster whose first node leads.
-pub(crate) struct Alpha {
+pub(crate) struct Theirs {
     nodes: Vec<Raft<Types, Machine>>,
     wal: Wal,
 }
 
-impl Alpha {
-    pub(crate) async fn open(folder: &Path) -> Result<Alpha, Failure> {
+impl Theirs {
+    pub(crate) async fn open(folder: &Path) -> Result<Theirs, Failure> {
         let config = Config {
             heartbeat_interval: 100,
             election_timeout_min: 1_000,
@@ -55,7 +55,7 @@ impl Alpha {
         let mut nodes = Vec::new();
         let mut leader_wal = None;
         for id in ALL {
-            let wal = Wal::create(&folder.join(format!("openraft-alpha-{id}.log")))?;
+            let wal = Wal::create(&folder.join(format!("openraft-{id}.log")))?;
             leader_wal.get_or_insert_with(|| wal.clone());
             let listener = addresses.listen(id).await?;
             let connections = Connections::new(&addresses);
@@ -74,7 +74,7 @@ impl Alpha {
         let wait = leader.wait(Some(Duration::from_secs(20)));
         wait.current_leader(ALL[0], "the first node leads").await?;
         let wal = leader_wal.ok_or("there is no node")?;
-        Ok(Alpha { nodes, wal })
+        Ok(Theirs { nodes, wal })
     }
 
     pub(crate) async fn close(self) -> Result<(), Failure> {
@@ -85,7 +85,7 @@ impl Alpha {
     }
 }
 
-impl Contender for Alpha {
+impl Contender for Theirs {
     type Client = Raft<Types, Machine>;
 
     fn client(&self) -> Raft<Types, Machine> {

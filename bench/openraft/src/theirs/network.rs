@@ -2,13 +2,13 @@
 
 use std::io::{self, Cursor};
 
-use openraft_alpha::alias::{SnapshotOf, VoteOf};
-use openraft_alpha::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft_alpha::network::RPCOption;
-use openraft_alpha::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+use openraft::alias::{LogIdOf, SnapshotOf, VoteOf};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::RPCOption;
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft_alpha::{BasicNode, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{BasicNode, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -22,6 +22,36 @@ use crate::link;
 enum Request {
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<Types>),
+}
+
+/// The answer to an AppendEntries, as openraft's network returns it.
+type AppendAnswer = Result<Option<LogIdOf<Types>>, AppendError<Types>>;
+
+/// An [`AppendAnswer`] in a form that serde can encode.
+#[derive(Serialize, Deserialize)]
+enum Appended {
+    UpTo(Option<LogIdOf<Types>>),
+    Conflict(LogIdOf<Types>),
+    HigherVote(VoteOf<Types>),
+}
+
+impl Appended {
+    fn of(answer: AppendAnswer) -> Appended {
+        match answer {
+            Ok(last) => Appended::UpTo(last),
+            // The hint only shortens the search for a common entry. No log diverges here.
+            Err(AppendError::Conflict { log_id, hint: _ }) => Appended::Conflict(log_id),
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(vote),
+        }
+    }
+
+    fn into_answer(self) -> AppendAnswer {
+        match self {
+            Appended::UpTo(last) => Ok(last),
+            Appended::Conflict(log_id) => Err(AppendError::Conflict { log_id, hint: None }),
+            Appended::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        }
+    }
 }
 
 impl RaftNetworkFactory<Types> for Connections {
@@ -48,8 +78,9 @@ impl RaftNetworkV2<Types> for Connection {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        ask(self, &Request::Append(rpc)).await.map_err(unreachable)
+    ) -> Result<AppendAnswer, RPCError<Types>> {
+        let answer: Appended = ask(self, &Request::Append(rpc)).await.map_err(unreachable)?;
+        Ok(answer.into_answer())
     }
 
     async fn vote(
@@ -80,7 +111,7 @@ pub(super) async fn serve(listener: TcpListener, raft: Raft<Types, Machine>) {
         async move {
             let answer = match postcard::from_bytes(&request) {
                 Ok(Request::Append(rpc)) => {
-                    let answer = raft.append_entries(rpc).await.ok();
+                    let answer = raft.append_entries(rpc).await.ok().map(Appended::of);
                     answer.and_then(|answer| postcard::to_stdvec(&answer).ok())
                 }
                 Ok(Request::Vote(rpc)) => {
