@@ -1,8 +1,8 @@
-//! A user's cluster passes without a doubt only if a search without guesses has confirmed the pass.
+//! A user's cluster passes without a doubt only if a search with fewer guesses has confirmed the pass.
 
 use quorate_checker::{ClusterCheck, ModelState};
 use quorate_spec::property::Claim;
-use quorate_spec::{Instant, Rules};
+use quorate_spec::{Duration, Instant, Refusal, Rules};
 
 use crate::common::checked;
 use crate::old_rules::{explored, reopened, states};
@@ -82,6 +82,38 @@ fn a_pass_that_rests_on_a_guess_says_so_and_keeps_its_exit_code() {
 }
 
 #[test]
+fn a_doubt_gives_the_number_of_states_at_which_its_search_stopped() {
+    let (_, _, text) = checked(&format!("{TWO} --terms 1 --late-messages 1"));
+    assert!(!text.contains("its limit of"), "{text}");
+
+    // The user has set no limit here.
+    let (code, _, text) = checked("--led --transfers 1");
+    assert!(code == 0 && text.contains("stopped at its limit of 450,000 states"), "{text}");
+}
+
+#[test]
+fn a_pass_has_a_doubt_if_the_limit_of_steps_stops_only_the_search_with_fewer_guesses() {
+    let cluster = format!(
+        "{TWO} --terms 1 --lease --late-messages 1 --no-check-quorum --mutant LeaseFromAnswer"
+    );
+
+    let (code, report, text) = checked(&format!("{cluster} --max-steps 2"));
+    assert!(code == 0 && report["cluster"]["verdict"] == "EXHAUSTED", "{text}");
+    assert!(report["cluster"][DOUBT] == true && text.contains(UNLESS), "{text}");
+    assert!(text.contains("its limit of steps, after all runs of up to 2 steps"), "{text}");
+
+    let (code, report, text) = checked(&format!("{cluster} --max-steps 3"));
+    assert!(code == 12 && report["cluster"]["steps"] == 3, "{text}");
+}
+
+#[test]
+fn a_limit_of_steps_that_no_search_reaches_leaves_no_doubt() {
+    let (code, report, text) = checked(&format!("{TWO} --terms 1 --max-steps 50"));
+    assert!(code == 0 && report["cluster"]["verdict"] == "EXHAUSTED", "{text}");
+    assert_eq!(report["cluster"][DOUBT], false, "{text}");
+}
+
+#[test]
 fn an_incomplete_search_and_random_runs_name_their_guesses() {
     for (options, expected) in [("--max-states 800", 3), ("--simulate --runs 5", 0)] {
         let (code, report, text) = checked(&format!("{HIDDEN} {options}"));
@@ -136,6 +168,145 @@ fn only_a_lease_that_needs_a_forgotten_time_has_a_doubt() {
 
     let all_claims = cluster.rules(LeaseFrom(u64::midpoint)).run().unwrap();
     assert!(all_claims.violation().is_some(), "{all_claims}");
+}
+
+/// A leader gives up a transfer when this function of the time and the deadline says so. It then holds
+/// leases again, although its TimeoutNow may still arrive.
+struct LeaseAfterTransfer(fn(&Instant, &Instant) -> bool);
+
+impl Rules for LeaseAfterTransfer {
+    fn gives_up_transfer(&self, now: Instant, deadline: Instant) -> bool {
+        self.0(&now, &deadline)
+    }
+
+    fn lease_survives(&self, transferring: bool, _handed_over: bool) -> Result<(), Refusal> {
+        if transferring { Err(Refusal::TransferInFlight) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn a_violation_behind_a_passed_deadline_leaves_a_doubt() {
+    let cluster = ClusterCheck::new().voters(2).led().lease();
+    let cluster = cluster.set("transfers", 1).set("late-messages", 1);
+
+    let at_deadline = cluster.clone().rules(LeaseAfterTransfer(Instant::ge)).run().unwrap();
+    let broken = at_deadline.violation().and_then(|it| it.claim());
+    assert_eq!(broken, Some(Claim::Refines), "{at_deadline}");
+
+    let after = cluster.rules(LeaseAfterTransfer(Instant::gt)).run().unwrap();
+    assert!(after.holds() && after.verdict().ends_with(UNLESS), "{after}");
+    assert!(after.to_string().contains("Your gives_up_transfer treats a deadline"), "{after}");
+}
+
+/// The sound rules with 0. Otherwise each deadline takes effect so many ticks late, and each new end of a
+/// promise is counted from the old one.
+struct LateBy(u64);
+
+impl LateBy {
+    fn is_over(&self, now: Instant, deadline: Instant) -> bool {
+        now >= deadline.after(Duration(self.0))
+    }
+
+    fn permits(&self, now: Instant, until: Instant) -> Result<(), Refusal> {
+        if self.is_over(now, until) { Ok(()) } else { Err(Refusal::IsLeader) }
+    }
+}
+
+impl Rules for LateBy {
+    fn promise_permits_vote(&self, now: Instant, until: Instant) -> Result<(), Refusal> {
+        self.permits(now, until)
+    }
+
+    fn promise_permits_pre_vote(&self, now: Instant, until: Instant) -> Result<(), Refusal> {
+        self.permits(now, until)
+    }
+
+    fn promise_permits_campaign(&self, now: Instant, until: Instant) -> Result<(), Refusal> {
+        self.permits(now, until)
+    }
+
+    fn promise_on_contact(&self, promised: Instant, now: Instant, e: Duration) -> Instant {
+        let extended = promised.after(e).after(Duration(self.0));
+        if self.0 == 0 { promised.max(now.after(e)) } else { extended }
+    }
+
+    fn promise_on_term_change(&self, promised: Instant) -> Instant {
+        promised.after(Duration(self.0))
+    }
+
+    fn promise_on_pre_vote(&self, promised: Instant, _now: Instant, _e: Duration) -> Instant {
+        promised.after(Duration(self.0))
+    }
+
+    fn keeps_leading(&self, now: Instant, contact: Option<Instant>, e: Duration) -> bool {
+        contact.is_some_and(|at| !self.is_over(now, at.after(e)))
+    }
+
+    fn disk_keeps_up(&self, now: Instant, due_by: Option<Instant>) -> bool {
+        due_by.is_none_or(|due_by| !self.is_over(now, due_by))
+    }
+
+    fn gives_up_transfer(&self, now: Instant, deadline: Instant) -> bool {
+        self.is_over(now, deadline)
+    }
+}
+
+/// The rules that the doubts of a short check name, in alphabetical order. Each of `settings` changes a
+/// cluster that asks every rule.
+fn doubted_rules(rules: LateBy, settings: &[(&str, &str)]) -> Vec<String> {
+    let cluster = ClusterCheck::new().voters(2).crashes(1).set("transfers", 1).max_steps(1);
+    let cluster = settings.iter().fold(cluster, |it, (name, value)| it.set(name, value));
+    let outcome = cluster.rules(rules).only([Claim::ElectionSafety]).run().unwrap();
+    assert!(outcome.violation().is_none(), "{outcome}");
+
+    let text = outcome.to_string();
+    let doubts = text.lines().filter_map(|line| line.split_once(" treats a deadline"));
+    let names = doubts.filter_map(|(before, _)| before.rsplit(' ').next());
+    let mut names = Vec::from_iter(names.map(str::to_owned));
+    names.sort();
+
+    assert_eq!(outcome.reduction_may_hide_violation(), !names.is_empty(), "{outcome}");
+    names
+}
+
+#[test]
+fn each_rule_that_needs_a_passed_deadline_has_a_doubt() {
+    let expected = [
+        "disk_keeps_up",
+        "gives_up_transfer",
+        "keeps_leading",
+        "promise_on_contact",
+        "promise_on_pre_vote",
+        "promise_on_term_change",
+        "promise_permits_campaign",
+        "promise_permits_pre_vote",
+        "promise_permits_vote",
+    ];
+    assert_eq!(doubted_rules(LateBy(1), &[]), expected);
+}
+
+#[test]
+fn sound_rules_about_deadlines_have_no_doubt() {
+    assert_eq!(doubted_rules(LateBy(0), &[]), [""; 0]);
+}
+
+#[test]
+fn a_rule_that_the_cluster_never_asks_has_no_doubt() {
+    let all = doubted_rules(LateBy(1), &[]);
+
+    for (setting, unasked) in [
+        (("transfers", "0"), "transfer"),
+        (("crashes", "0"), "disk"),
+        (("check-quorum", "false"), "keeps"),
+        (("pre-vote", "false"), "pre_vote"),
+        (("promise", "false"), "promise"),
+    ] {
+        let asked = Vec::from_iter(all.iter().filter(|rule| !rule.contains(unasked)).cloned());
+        assert_eq!(doubted_rules(LateBy(1), &[setting]), asked, "{setting:?}");
+    }
+
+    let none = [("transfers", "0"), ("check-quorum", "false"), ("promise", "false")];
+    assert_eq!(doubted_rules(LateBy(1), &none), [""; 0]);
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod everything;
 mod explained;
 mod explore;
 mod failures;
+mod fewer_guesses;
 mod generated;
 mod guesses;
 mod hosts;
@@ -30,6 +31,7 @@ mod large;
 mod ledger;
 mod leeway;
 mod library;
+mod limits;
 mod linearizability;
 mod links;
 mod losses;
@@ -53,7 +55,6 @@ mod stock_page;
 mod tables;
 mod verdicts;
 mod violation;
-mod without_guesses;
 
 // The programs of docs/check/your-rules.md. `.ci/outside` also builds them outside the workspace.
 #[path = "../example/tests/invariant.rs"]

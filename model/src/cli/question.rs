@@ -203,7 +203,7 @@ impl Question<'_> {
     }
 }
 
-/// No search without guesses follows the search for a trace. With actors, it even guesses despite the flags.
+/// No search with fewer guesses follows the search for a trace. With actors, it even guesses despite the flags.
 const MAY_HIDE: &str = "A reduction may hide a violation from this search";
 
 const OUTDATED: &str =

@@ -14,8 +14,7 @@ Besides the protocol, a node makes many decisions. Three are model-checked, toge
 
 ### What no node can detect
 
-An *old copy* is a data directory that has gone back in time, such as a restored volume. Peers recognise it by their *evidence*: the last term, vote and
-committed entry that they remember of that node. A *twin* is a second process with a running node's id. These cases go unnoticed:
+The [glossary](docs/reference/glossary.md) defines *old copy*, *evidence* and *twin*. These cases go unnoticed:
 
 - **An old copy meets no peer whose evidence is newer than the copy.** The copy can then help to elect a leader that lacks acknowledged writes. A node that has committed those writes keeps its log.
 - **An old copy catches up and restarts** before it connects to a peer that has evidence. The copy then no longer looks old. A leader that is removing the copy does not tell it, and still sends it entries.

@@ -31,6 +31,11 @@ const MAIN_CLAIMS: [(&str, Claim, &str); 4] = [
 const EARLIER_PRE_VOTE: &str = " Raft still lets a leader be deposed after a handover, or by \
     pre-votes that a quorum granted before it heard that leader.";
 
+/// Whether the beginning of the page states this claim.
+pub(super) fn includes(claim: Claim) -> bool {
+    MAIN_CLAIMS.iter().any(|(_, main, _)| *main == claim)
+}
+
 /// The beginning of the page.
 pub(super) fn section(results: &ResultFile) -> String {
     let slices = results.results.len();
@@ -44,7 +49,7 @@ A *claim* is a property that must always hold. There are three kinds of evidence
 
 - The [actor model](model/actors/README.md) runs the protocol's code in Stateright, and visits every state of a few small *scenarios*.
 - The checker runs the same protocol code. It searches {slices} small clusters with fixed bounds, the *slices*, which have {millions} million states.
-  It catches all {mutants} mutants. A *mutant* is the protocol with one rule broken on purpose.
+  It catches all {mutants} mutants, each in a check chosen for it. A *mutant* is the protocol with one rule broken on purpose.
   Some of its [reductions](#reductions-and-limits) are guesses, which can hide a violation. The actor model shares two reductions: canonical names, and the forgetting of old times.
 - The [proof](#what-is-proved-and-what-is-checked) has no bounds, but is about the algorithm, not the code.
 
@@ -64,7 +69,7 @@ The searches also have further limits: see [the scenarios](model/actors/README.m
             format!("- Actor model: {}", actors.with_bounds(claim.name())),
             format!("- Checker: {}", checked(claim, results)),
             format!("- {}", proved(claim, scope)),
-            format!("- Plant a bug, and watch it fail: `{command}`"),
+            format!("- Watch a bug break it: `{command}`"),
         ];
 
         // Writing into a String cannot fail.
@@ -77,11 +82,11 @@ fn checked(claim: Claim, results: &ResultFile) -> String {
     let (holds, _) = slices_of(claim, results);
     let (most, absent) = widest(&holds);
     let confirmed = confirmed_slices();
-    let without_guesses = holds.iter().filter(|slice| confirmed.contains(&slice.name)).count();
+    let with_fewer_guesses = holds.iter().filter(|slice| confirmed.contains(&slice.name)).count();
 
     let result = result(claim, results);
     let text = format!(
-        "It {result}. It also holds without guesses in {without_guesses} slices. Widest bounds: {most}."
+        "It {result}. With fewer guesses, it holds in {with_fewer_guesses}. Widest bounds: {most}."
     );
     if absent.is_empty() { text } else { format!("{text} **Not with** {absent}.") }
 }

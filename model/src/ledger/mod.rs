@@ -60,7 +60,11 @@ pub fn page(record: &Record) -> String {
 
 fn claims_by_topic(results: &ResultFile) -> String {
     let table = |(topic, heading)| {
-        format!("\n### {heading}\n\n{}{}", text::TABLE_HEAD, claim_rows(topic, results))
+        let opening = match topic {
+            Topic::Progress => format!("{}…\n\n", text::PROGRESS),
+            _ => String::new(),
+        };
+        format!("\n### {heading}\n\n{opening}{}{}", text::TABLE_HEAD, claim_rows(topic, results))
     };
     TOPICS.map(table).concat()
 }
@@ -70,12 +74,9 @@ fn claim_rows(topic: Topic, results: &ResultFile) -> String {
     for entry in Claim::ALL.into_iter().filter(|it| Topic::of(*it) == topic).map(Claim::entry) {
         let name = entry.claim.name();
         let file = entry.file;
-        let sentence = match entry.claim {
-            Claim::PublishedInTime => text::PUBLISHED_IN_TIME,
-            _ => entry.sentence,
-        };
+        let sentence = sentence_cell(entry.claim);
         let mutants = mutants_of(entry.claim).count();
-        let result = result(entry.claim, results);
+        let result = result_cell(entry.claim, results);
 
         let code = entry.constrains.iter().map(|path| {
             let module = path.rsplit('/').next().unwrap_or(path);
@@ -87,6 +88,36 @@ fn claim_rows(topic: Topic, results: &ResultFile) -> String {
         let _ = writeln!(text, "| [{name}]({file}) | {sentence} | {result} | {mutants} | {code} |");
     }
     text
+}
+
+/// What the claim says, without the words that stand above its table.
+fn sentence_cell(claim: Claim) -> String {
+    if main_claims::includes(claim) {
+        return "A [main claim](#the-main-claims).".to_owned();
+    }
+
+    let sentence = match claim {
+        Claim::PublishedInTime => text::PUBLISHED_IN_TIME,
+        _ => claim.entry().sentence,
+    };
+
+    match sentence.strip_prefix(text::PROGRESS).filter(|_| Topic::of(claim) == Topic::Progress) {
+        Some(rest) => format!("…{}", rest.trim_start()),
+        None => sentence.to_owned(),
+    }
+}
+
+/// The [`result`] without the words that the column's heading has.
+fn result_cell(claim: Claim, results: &ResultFile) -> String {
+    if claim == Claim::StableLeader {
+        return format!("{} patterns of cut links", stable_patterns());
+    }
+
+    let (holds, fails) = slices_of(claim, results);
+    match fails.len() {
+        0 => holds.len().to_string(),
+        failing => format!("{}, fails in {failing} on purpose", holds.len()),
+    }
 }
 
 fn added_claims() -> String {
@@ -120,7 +151,7 @@ fn deep_slices(record: &ResultFile) -> String {
         number => format!("{number} of the {all}"),
     };
     format!(
-        "The tables leave out the *deep slices*, which together take an hour or more.\n\
+        "The tables leave out the [deep slices](docs/check/large-checks.md#run-the-deep-slices).\n\
          {checked} deep slices were checked with the present specification.{older}\n"
     )
 }
@@ -128,14 +159,18 @@ fn deep_slices(record: &ResultFile) -> String {
 /// The expected result of all default checks of a claim, in a few words.
 pub(crate) fn result(claim: Claim, results: &ResultFile) -> String {
     if claim == Claim::StableLeader {
-        let all_protections = COMBINATIONS.len() - 1;
-        let stable = PATTERNS.iter().filter(|it| it.declared[all_protections].stable).count();
-        return format!("holds under {stable} patterns of cut links");
+        return format!("holds under {} patterns of cut links", stable_patterns());
     }
 
     let (holds, fails) = slices_of(claim, results);
     let holds = format!("holds in {}", counted(holds.len(), "slice"));
     if fails.is_empty() { holds } else { format!("{holds}, fails in {} on purpose", fails.len()) }
+}
+
+/// How many patterns of cut links leave the leader stable, with all protections on.
+fn stable_patterns() -> usize {
+    let all_protections = COMBINATIONS.len() - 1;
+    PATTERNS.iter().filter(|it| it.declared[all_protections].stable).count()
 }
 
 /// The slices of `check --all` in which a claim is at stake and holds, and those in which it is expected

@@ -28,9 +28,9 @@ impl Proved {
 /// What neither covers, for most claims.
 const LARGER: &str = "the code in larger clusters and longer runs than those checked or simulated";
 
-/// What the theorems leave out of their claims.
-const WEAKER: &str = "Two parts of the proved claims are only checked too: that a read sees only committed entries, and \
-                      that a server never returns to an earlier term.";
+/// What a theorem leaves out of its claim, where the table has no row to say so.
+const WEAKER: &str =
+    "So is this part of VoteOncePerTerm: a server never returns to an earlier term.";
 
 /// The claims that are proved of the algorithm. All others are only checked.
 pub const PROVED: [Proved; 10] = [
@@ -93,7 +93,7 @@ pub(super) fn section() -> String {
 servers, terms, entries, membership changes, restarts and transfers. The machine assumes that the quorums of consecutive configurations intersect.
 Lean proves that assumption for joint consensus. You can [check the proof again](docs/audit/proof.md) with Lean and with the solver cvc5.
 
-The claim Refines checks that each step of the code is a sequence of steps of that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/audit/running-node.md).
+[Refines](#all-claims) ties each step of the code to that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/audit/running-node.md).
 Refines can fail: of the mutants that break another safety claim, {broken} break Refines too. The others take only steps that the proof allows, for example by refusing
 more votes than necessary. [A list](model/src/ledger/unrefined.rs) gives the reason for each.
 

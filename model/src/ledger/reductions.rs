@@ -3,13 +3,13 @@
 use quorate_checker::slices;
 use quorate_testbed::server::narrate::grouped;
 
-/// `.ci/long reductions` stops a slice without guesses at the first depth with more states than these.
+/// `.ci/long reductions` stops a slice with fewer guesses at the first depth with more states than these.
 pub const MOST_STATES: usize = 500_000;
 
-/// The regular slices that have their verdict without guesses too. `.ci/long reductions` checks this list.
+/// The regular slices that have their verdict with fewer guesses too. `.ci/long reductions` checks this list.
 #[must_use]
 pub fn confirmed_slices() -> Vec<&'static str> {
-    include_str!("../../without-guesses.txt").lines().collect()
+    include_str!("../../fewer-guesses.txt").lines().collect()
 }
 
 pub(super) fn section() -> String {
@@ -20,24 +20,24 @@ pub(super) fn section() -> String {
         "
 ## Reductions and limits
 
-A *reduction* treats several states as one. An **exact** one loses no run, if the code obeys the law that its guard tests.
+A *reduction* treats several states as one. An **exact** one loses no run, if the code obeys a law that is tested.
 A **guess** assumes what no server will use again, so a bug that does use it can pass. A **restriction** leaves runs out.
-*Without guesses* means with `--no-drop-dead-messages --no-forget-votes`, which leaves two narrow guesses on. [Your own cluster](docs/check/results.md#the-search-without-guesses) is searched again in that way, but a named slice is not.
+*With fewer guesses* means with `--no-drop-dead-messages --no-forget-votes`, which leaves two narrow guesses on. [Your own cluster](docs/check/results.md#the-search-with-fewer-guesses) is searched again in that way, but a named slice is not.
 The list is about slices, and adds to [their bounds](#assumptions). The checks of [one server](docs/audit/one-server.md) and of [cut links](model/checker/src/links/quotient.rs) have reductions of their own.
 
-Three guards cover several rows. `.ci/long reductions` runs the last two.
+Three tests cover several rows. `.ci/long reductions` runs the last two.
 
 - [**Runs**](model/checker/tests/plain_runs/main.rs): the search must have visited each state of random runs that forget nothing. The test compares terms, roles, leases, logs and disks, but no messages or times.
   It covers most small slices without actors, under the sound rules and without drift.
-- [**Mutants**](model/tests/without_guesses.rs): every mutant runs in eight small clusters, with and without guesses. The test lists the violations that the guesses hide. [Further tests](model/tests/reductions.rs) compare each claim in small slices.
-- **Slices**: each of the {all} slices is searched without guesses, up to the first depth with over {most} states. No verdict changes, and [{confirmed} searches](model/without-guesses.txt) end.
+- [**Mutants**](model/tests/fewer_guesses.rs): every mutant runs in eight small clusters, with all guesses and with fewer. The test lists the violations that only the second search finds. [Further tests](model/tests/reductions.rs) compare each claim in small slices.
+- **Slices**: each of the {all} slices is searched with fewer guesses, up to the first depth with over {most} states. No verdict changes, and [{confirmed} searches](model/fewer-guesses.txt) end.
 
 {TABLE}"
     )
 }
 
 const TABLE: &str = "\
-| the checker | kind | guard |
+| the checker | kind | tested by |
 |---|---|---|
 | **Dead messages dropped.** It removes a message that changes nothing in [samples of its receiver's future](model/checker/src/state_space/reduce/delivery.rs) | guess, off with `--no-drop-dead-messages` | runs, mutants, slices |
 | **Late messages shortened.** After the same trials, a message loses what its receiver knows or would refuse | guess, off with the same flag | runs, mutants, slices |
@@ -46,7 +46,7 @@ const TABLE: &str = "\
 | **Old timestamps forgotten.** A request that is [a tick older than a lease](model/checker/src/server/clocks.rs) loses its age, and the leader forgets its answer | guess, **always on** | runs; your own `lease_start` and `lease_end` are tried on such timestamps |
 | **Rounds of reads renumbered.** It assumes that no leader counts a round of an earlier term | guess, **always on** | runs; a law; your own code is searched again with the real numbers |
 | **Canonical names.** States that differ only in the names of equivalent servers are one | exact | runs; [a law](spec/tests/commuting_laws.rs); [every mutant](model/tests/reductions.rs) |
-| **Relative times.** Each step [moves the clock's origin](model/checker/src/server/operation.rs), and forgets how long ago a timer ended | exact | runs; a law |
+| **Relative times.** Each step [moves the clock's origin](model/checker/src/server/operation.rs), and forgets how long ago a timer ended | exact | runs; a law; your own rules are tried on passed deadlines |
 | **Writes renumbered** | exact | runs; a law |
 | **Rounds of pre-votes renamed.** All past rounds have one name | exact | runs |
 | **Requests always due.** So is the election timer, where it may fire at any moment | exact: it only adds runs | runs; [each age of a request is tried](model/checker/src/server/duties.rs) |
@@ -58,7 +58,8 @@ const TABLE: &str = "\
 | **Requests leave at once.** With ASYNC, a server sends each due request after each step | restriction | runs; slices with PULL-K |
 | **Writes at once.** After the slice's last crash, every write is durable at once | restriction, off with `--no-instant-writes` | the steps before that crash |
 | **A busy server waits.** At its limit of pending writes, a server takes no request, late message or timeout. Most slices that lose writes allow one such write | restriction, widened by `--pending-writes` | `node-two-writing` and `node-lease-writing` allow two |
-| **No timeout in the last term**, so no pre-vote begins there | restriction, widened by `--terms` | none |
+| **No timeout in the last term** | restriction, widened by `--terms` | none |
+| **A request has all missing entries**, no heartbeat takes its place, and no operator asks for a campaign | restriction, changed by `--entries`, `--heartbeats` and `--campaigns` | the slices that set them |
 | **One command at a time, and no jitter.** A proposal has one entry, and each random number is 0 | restriction | random simulations |
 | **A leader's timers end together.** Without clocks, a whole election timeout passes for a leader, or no time | restriction | runs; slices with clocks |
 ";

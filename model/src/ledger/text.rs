@@ -11,7 +11,7 @@ The results are the checker's. Each slice checks only the claims that its featur
 - **Claim** links to the function that judges the claim. **Protocol** links to the code that is judged.
 - **Holds in** counts the slices of `check --all` in which the claim holds in every state and is *at stake*. A claim is at stake if a mutant breaks it in that slice, or if its
   [witness](model/checker/src/state_space/stakes.rs) occurs there. A witness is a situation that tests the claim, such as two candidates in one term.
-- **Fails on purpose** means that a slice leaves out a protection, such as the safety margin of a lease, to show what the protection is for. Only the slices `lease-…-past` stop at their violation. All others are searched to the end.
+- **Fails on purpose** means that a slice leaves out a protection, such as the safety margin of a lease, to show what the protection is for. Only the slices `lease-…-past` stop at their violation.
 - **Mutants** counts the mutants that this claim must catch. Many repeat [a bug of a real system](docs/audit/known-bugs.md). A mutant often breaks other claims too.
 - **In reach** means that messages pass in both directions between the leader and the server.
 
@@ -19,9 +19,12 @@ The results are the checker's. Each slice checks only the claims that its featur
 
 /// The head of each topic's table.
 pub(super) const TABLE_HEAD: &str = "\
-| claim | what it says | result | mutants | protocol |
+| claim | what it says | holds in | mutants | protocol |
 |---|---|---|--:|---|
 ";
+
+/// How each claim about progress begins.
+pub(super) const PROGRESS: &str = "From every reachable state, some fault-free run";
 
 // These two replace the specification's sentences on the page. Recorded results depend on the hash of
 // the specification, and JSON reports quote its sentences.
@@ -34,8 +37,7 @@ pub(super) const KNOWN_COMMIT_IN_TERM: &str =
 pub(crate) const NOT_CLAIMED: &str = "
 ## What is not claimed
 
-- **Correctness of the code beyond the bounds.** Each result applies to small clusters, with a few terms, entries and
-  crashes. Only the algorithm is proved without bounds.
+- **Correctness of the code beyond the bounds.** Each result applies to small clusters, with a few terms, entries and crashes.
 - **All features at once, or a node's default limits.** The slices `node-…` have settings that a node accepts, with the
   smallest limits. They combine every pair of features. Some pairs are checked with only two servers, or with five servers that have cut links and hold no election.
   The other slices reach more terms and messages, with settings that a node refuses. Random simulations combine everything
@@ -44,12 +46,11 @@ pub(crate) const NOT_CLAIMED: &str = "
   or do not count the time in which a machine is suspended, lease reads may be stale. The slices `lease-…-past` show
   two leases at once, because their lease is one tick too long for their clocks. `check --led --lease-ticks 2 --drift 2 --claim LinearizableRead` shows a stale read.
   Reads that ask a quorum need no clock.
-- **Progress under every schedule.** NoDeadlock says that some fault-free run makes progress, not that every run does.
+- **Progress under every schedule.** The claims say that some fault-free run commits a command or lets a log catch up, not that every run does.
+  They cover only the servers in reach, and do not say how long it takes.
 - **Progress under every cut.** Under the patterns `constrained-election` and `chained-constrained`, no server can win
   an election. The server that reaches a quorum lacks an entry, and the servers that have the entry reach no quorum
   (Omni-Paxos, EuroSys 2023). This is so for Raft itself. No setting changes it.
-- **That every command is committed, or that every log catches up.** The claims say this of some fault-free run, and of
-  the servers that the leader reaches in both directions. They do not say how long it takes.
 - **One leader at a time.** An old leader may still believe that it leads while a later term has a new one. This is
   legal in Raft. The checker must reach such a state, to show that its bounds are wide enough.
 - **Two statements that were published as invariants of Raft, although correct Raft breaks them** (etcd-io/raft#515):
@@ -76,26 +77,24 @@ The checks assume what [the proof assumes](spec/proof/README.md#what-you-have-to
 
 **About the bounds of a slice**
 
-- **Terms**: a server in the slice's last term starts no further election.
+- **Terms**: a server in the slice's last term starts no further election or pre-vote.
 - **ASYNC**: any number of messages may be under way. Each may arrive late, out of order, repeatedly or never.
 - **Stateright actors** marks the *slices with actors* (`check actors`), in which each server is an actor. Stateright carries the
   messages, fires the timers and chooses what comes next. A request leaves only while the network has room, but a
   reply, or a message that a step sends unasked, always leaves. So several messages can be under way. Each is lost or
-  arrives once, at any time, and two equal messages count as one. If the bounds also say ASYNC, that network applies instead. A slice with actors fails if its features never
+  arrives once, at any time. If the bounds also say ASYNC, that network applies instead. A slice with actors fails if its features never
   occur together, for example a lease in a joint configuration. With three voters and check-quorum, it also fails if no
   candidates compete.
 - **PULL-K**: a request is built from its sender's present state. Each request, each reply and each answer to a reply normally arrives at once or is lost.
   At most K messages at a time may be delayed instead. So PULL-0 misses bugs that need a late message, and PULL-1 misses bugs that need two at once.
-- **Naive election** is the election of thesis §3.4 alone. **Pre-vote** is §9.6. The **promise** not to vote within an
-  election timeout of hearing a leader is §4.2.3. With **check-quorum** (§6.2), a leader without a quorum steps down.
+- **Naive election** is the election of thesis §3.4 alone. The [glossary](docs/reference/glossary.md#protocol) has **pre-vote**, the **promise** and **check-quorum**.
 - **A window of N**: a leader sends at most N requests with entries before it gets a reply. A request may also
   leave and be lost. Without a window, the leader waits for each reply.
 - **A node's settings**: the parameters pass `Params::validate`, the window is 2, and a lease comes from `Lease::longest`.
   The slice fails if no leader reaches its limit of uncommitted entries.
   One setting stays abstract: a state does not store when a request left, so a heartbeat or a retransmission may be due at
-  any moment. The model therefore allows every timing that a node can have. To confirm this, the checker asks each server for its next request at every
-  possible age of its last one. The server must send nothing, or the request that the model sends (`model/checker/src/server/duties.rs`). Timers still count
-  in ticks, and the heartbeat interval is 1 or 2 of them. The other slices set the heartbeat interval and `catch_up_lag` to 0.
+  any moment. That [only adds runs](#reductions-and-limits). Timers still count in ticks,
+  and the heartbeat interval is 1 or 2 of them. The other slices set the heartbeat interval and `catch_up_lag` to 0.
 - **No AppendEntries**: leaders send neither entries nor heartbeats.
 - **n0 leads term 1 at the beginning**: every server has its first entry and knows that the entry is committed.
 - **No vote late**: votes, pre-votes and their replies arrive at once or never.

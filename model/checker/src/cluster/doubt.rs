@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_testbed::server::narrate::counted;
+use quorate_testbed::server::narrate::{counted, grouped};
 
 use super::outcome::CheckOutcome;
 use super::review::Review;
@@ -14,25 +14,29 @@ const FLAGS: &str = "--no-drop-dead-messages --no-forget-votes";
 /// Why a result still rests on a guess. It prints as a note.
 #[derive(Clone, Copy)]
 pub(super) enum Doubt {
-    /// The search without guesses has stopped early.
+    /// The search with fewer guesses has stopped early.
     Guesses(EarlyStop),
     /// The same, where the only guess is that a user's code ignores the numbers of rounds.
     Rounds(EarlyStop),
     /// The search for a disruption has a doubt.
     Disruption(&'static str),
-    /// Another process runs the search without guesses.
+    /// Another process runs the search with fewer guesses.
     FurtherWorker,
-    /// No search without guesses follows an incomplete search, random runs, or Stateright's search.
+    /// No search with fewer guesses follows an incomplete search, random runs, or Stateright's search.
     NotRepeated,
     /// A user's lease can rest on a timestamp that every search forgets.
     OldTimestamps,
+    /// The user's rule of this name asks how long ago a deadline has passed, which every search forgets.
+    OldDeadlines(&'static str),
 }
 
-/// Where the search without guesses has stopped.
+/// Where the search with fewer guesses has stopped.
 #[derive(Clone, Copy)]
 pub(super) struct EarlyStop {
     /// The name of the limit, as in `Ending::Limit`.
     pub(super) limit: &'static str,
+    /// The search's limit of states, which is often not the user's.
+    pub(super) most_states: Option<usize>,
     /// Every run of up to so many steps was checked.
     pub(super) checked: Option<usize>,
 }
@@ -45,7 +49,7 @@ impl Doubt {
 }
 
 impl CheckOutcome {
-    /// The outcome with what the search without guesses has left open. `None` confirms the pass.
+    /// The outcome with what the search with fewer guesses has left open. `None` confirms the pass.
     pub(super) fn with_doubt(mut self, doubt: Option<Doubt>) -> CheckOutcome {
         if let Some(review) = &mut self.review {
             match doubt {
@@ -69,7 +73,7 @@ impl fmt::Display for Doubt {
         f.write_str("A reduction may hide a violation. ")?;
         match *self {
             Doubt::Guesses(stop) => {
-                write!(f, "The search without guesses {stop}. Add {FLAGS} to run it alone.")
+                write!(f, "The search with fewer guesses {stop}. Add {FLAGS} to run it alone.")
             }
             Doubt::Rounds(stop) => write!(
                 f,
@@ -78,15 +82,20 @@ impl fmt::Display for Doubt {
             ),
             Doubt::Disruption(cluster) => write!(
                 f,
-                "For NonDisruption, the search without guesses did not end here. Run it alone: {cluster} {FLAGS}"
+                "For NonDisruption, the search with fewer guesses did not end here. Run it alone: {cluster} {FLAGS}"
             ),
             Doubt::FurtherWorker => {
-                f.write_str("Only worker 0 searches again without guesses, so its verdict counts.")
+                f.write_str("Only worker 0 searches again with fewer guesses, so its verdict counts.")
             }
-            Doubt::NotRepeated => write!(f, "Add {FLAGS} to check without guesses."),
+            Doubt::NotRepeated => write!(f, "Add {FLAGS} to check with fewer guesses."),
             Doubt::OldTimestamps => f.write_str(
                 "Your lease_start can begin a lease from a request that is older than a lease. Every \
                  search forgets the age of such a request.",
+            ),
+            Doubt::OldDeadlines(rule) => write!(
+                f,
+                "Your {rule} treats a deadline that has passed differently from one that is due now. \
+                 Every search forgets how long ago a deadline has passed."
             ),
         }
     }
@@ -94,10 +103,13 @@ impl fmt::Display for Doubt {
 
 impl fmt::Display for EarlyStop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.limit {
-            SIGNAL => f.write_str("was interrupted")?,
-            "disk" => f.write_str("could not use its temporary files")?,
-            limit => write!(f, "stopped at its limit of {limit}")?,
+        match (self.limit, self.most_states) {
+            (SIGNAL, _) => f.write_str("was interrupted")?,
+            ("disk", _) => f.write_str("could not use its temporary files")?,
+            ("states", Some(most)) => {
+                write!(f, "stopped at its limit of {}", counted(grouped(most as u64), "state"))?;
+            }
+            (limit, _) => write!(f, "stopped at its limit of {limit}")?,
         }
 
         let Some(steps) = self.checked else { return Ok(()) };

@@ -28,7 +28,7 @@ pub(super) struct SearchLimits {
     pub(super) report: Option<Report>,
     /// Whether several processes share the check, and this is not the first one.
     pub(super) is_further_worker: bool,
-    is_without_guesses: bool,
+    has_fewer_guesses: bool,
 }
 
 /// The limits of a running check. Only the thread that started the check asks them.
@@ -49,10 +49,10 @@ impl SearchLimits {
         SearchLimits { resources, ..self.clone() }
     }
 
-    /// The limits of the search without guesses, which has at most so many states.
-    pub(super) fn without_guesses(&self, most: usize) -> SearchLimits {
+    /// The limits of the search with fewer guesses, which has at most so many states.
+    pub(super) fn with_fewer_guesses(&self, most: usize) -> SearchLimits {
         let states = self.states.map_or(most, |states| states.min(most));
-        SearchLimits { states: Some(states), is_without_guesses: true, ..self.alone() }
+        SearchLimits { states: Some(states), has_fewer_guesses: true, ..self.alone() }
     }
 
     pub(super) fn watch(&self, start: Instant) -> LimitWatch<'_> {
@@ -74,7 +74,7 @@ impl LimitWatch<'_> {
         let pause = if self.limits.report.is_some() { REPORT_INTERVAL } else { LOG_INTERVAL };
         if self.reported.get().elapsed() >= pause {
             self.reported.set(Instant::now());
-            let progress = progress.without_guesses(self.limits.is_without_guesses);
+            let progress = progress.with_fewer_guesses(self.limits.has_fewer_guesses);
             match &self.limits.report {
                 Some(report) => report(&progress),
                 // `cargo test` would hold back the output of `eprintln!` until the check has ended.

@@ -12,6 +12,7 @@ mod exhaustive;
 mod invariant;
 mod limits;
 mod numbering;
+mod old_deadlines;
 mod outcome;
 mod prepared;
 mod probe;
@@ -197,7 +198,7 @@ impl ClusterCheck {
     }
 
     /// Visits every state within the limits, and stops at the shortest run to a violation. After a
-    /// pass, it searches again without the reductions that guess: see
+    /// pass, it searches again with fewer guesses about what no server will use again: see
     /// [`CheckOutcome::reduction_may_hide_violation`].
     ///
     /// # Errors
@@ -251,7 +252,7 @@ impl ClusterCheck {
             ));
         }
 
-        // No search without guesses can follow Stateright's, so a user's code sees the real rounds of reads.
+        // No search with fewer guesses can follow Stateright's, so a user's code sees the real rounds of reads.
         let mut prepared = check.prepare()?;
         prepared.slice.renumbers = !prepared.has_own_code();
         Ok(ClusterActors::new(prepared))

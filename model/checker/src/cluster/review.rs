@@ -49,7 +49,7 @@ pub struct Review {
     pub notes: Vec<String>,
     /// What the bounds rule out.
     pub limits: Vec<Restriction>,
-    /// Whether the result rests on a guess, which no search without guesses has confirmed.
+    /// Whether the result rests on a guess, which no search with fewer guesses has confirmed.
     pub reduction_may_hide_violation: bool,
 }
 

@@ -16,7 +16,7 @@ pub struct SearchProgress {
     depth: Option<usize>,
     growth: Option<f64>,
     runs: Option<u64>,
-    is_without_guesses: bool,
+    has_fewer_guesses: bool,
 }
 
 impl SearchProgress {
@@ -28,7 +28,7 @@ impl SearchProgress {
             depth: None,
             growth: None,
             runs: None,
-            is_without_guesses: false,
+            has_fewer_guesses: false,
         }
     }
 
@@ -42,9 +42,9 @@ impl SearchProgress {
         SearchProgress { runs: Some(runs), ..SearchProgress::of_states(states, start) }
     }
 
-    /// Marks the progress of the search that repeats a pass without guesses.
-    pub(crate) fn without_guesses(self, is_without_guesses: bool) -> SearchProgress {
-        SearchProgress { is_without_guesses, ..self }
+    /// Marks the progress of the search that repeats a pass with fewer guesses.
+    pub(crate) fn with_fewer_guesses(self, has_fewer_guesses: bool) -> SearchProgress {
+        SearchProgress { has_fewer_guesses, ..self }
     }
 
     /// The number of states so far. Each search of a check counts from 0.
@@ -64,7 +64,7 @@ impl fmt::Display for SearchProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rate = (self.states as f64 / self.seconds.max(0.001)) as u64;
         let parts = [
-            self.is_without_guesses.then(|| "again without guesses".to_owned()),
+            self.has_fewer_guesses.then(|| "again with fewer guesses".to_owned()),
             self.runs.map(|runs| counted(grouped(runs), "run")),
             self.depth.map(|depth| format!("depth {depth}")),
             Some(format!("{} states", grouped(self.states))),

@@ -1,7 +1,7 @@
 //! Merges states that behave alike, so that fewer have to be visited.
 //!
 //! `SliceModel::reduced` applies the reductions in this order. A *guess* can hide a violation, so a user's
-//! cluster is searched again without the guesses. `CLAIMS.md` lists every reduction with its guards.
+//! cluster is searched again with fewer guesses. `CLAIMS.md` lists every reduction with its tests.
 //!
 //! | file | what it does | kind | switch in `Slice` |
 //! |---|---|---|---|

@@ -1,4 +1,4 @@
-//! Searches without the reductions that guess: every mutant in a few clusters, and every regular slice.
+//! Searches without the guesses that a flag switches off: every mutant in a few clusters, and every regular slice.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use quorate_testbed::rules::mutants::Mutation;
 
 use crate::common::WATCH;
 
-/// Each cluster, with the mutants that only the search without guesses catches there.
+/// Each cluster, with the mutants that only the search with fewer guesses catches there.
 const CLUSTERS: [(&str, &[&str]); 8] = [
     ("--voters 2 --led --late-messages 1 --reads 1", &[]),
     ("--voters 2 --led --late-messages 1 --transfers 1", &[]),
@@ -30,10 +30,10 @@ const CLUSTERS: [(&str, &[&str]); 8] = [
     ("--voters 3 --led", &[]),
 ];
 
-/// Without guesses, the cluster that repeats messages is too large to finish.
+/// With fewer guesses, the cluster that repeats messages is too large to finish.
 const STATES_OF_MUTANT: usize = 200_000;
 
-fn without_guesses(slice: Slice) -> Slice {
+fn with_fewer_guesses(slice: Slice) -> Slice {
     Slice { reduced: false, forgets: false, ..slice }
 }
 
@@ -57,7 +57,7 @@ fn no_mutant_gets_a_false_pass_without_a_doubt() {
         let settings = ClusterSettings::parse(cluster).unwrap();
         let slice = settings.slice().unwrap();
         let compare = |mutation: &Mutation| {
-            [slice, without_guesses(slice)].map(|slice| breaks_a_claim(slice, *mutation))
+            [slice, with_fewer_guesses(slice)].map(|slice| breaks_a_claim(slice, *mutation))
         };
         let verdicts = in_parallel(WATCH.threads, Mutation::ALL, compare, |_| {});
 
@@ -76,21 +76,21 @@ fn no_mutant_gets_a_false_pass_without_a_doubt() {
         found.push((cluster, hidden));
     }
 
-    println!("{failing} runs fail without guesses");
+    println!("{failing} runs fail with fewer guesses");
     assert!(failing >= 250);
 
     // Named slices get no second search, so the guesses must not get worse unnoticed.
     assert_eq!(found, CLUSTERS.map(|(cluster, hidden)| (cluster, hidden.to_vec())));
 }
 
-/// Searches the slice without guesses, and asserts its declared verdict as far as the search gets.
+/// Searches the slice with fewer guesses, and asserts its declared verdict as far as the search gets.
 fn confirm(slice: &Slice) -> SearchResult {
     let declared = match slice.declared {
         Declared::Violated(claim) => ClaimSet::of(&[claim]),
         Declared::Exhausted | Declared::Bounded(_) => ClaimSet::NONE,
     };
     let search = Search { wanted: slice.claims, declared, limit: MOST_STATES, ..Search::default() };
-    let found = search.run(&SliceModel::new(without_guesses(*slice), Guards::sound()));
+    let found = search.run(&SliceModel::new(with_fewer_guesses(*slice), Guards::sound()));
 
     assert_eq!(found.error, None, "{}", slice.name);
     let is_undecided = found.stopped && found.false_claims.is_empty();
@@ -108,17 +108,17 @@ fn confirm(slice: &Slice) -> SearchResult {
 
 #[test]
 #[ignore = "a quarter of an hour: .ci/long reductions"]
-fn every_regular_slice_keeps_its_verdict_without_guesses() {
+fn every_regular_slice_keeps_its_verdict_with_fewer_guesses() {
     let slices = slices::regular();
     let results = in_parallel(WATCH.threads, &slices, confirm, |_| {});
     let ended = slices.iter().zip(results).filter(|(_, found)| !found.stopped);
     let ended: Vec<&str> = ended.map(|(slice, _)| slice.name).collect();
 
     if std::env::var_os("QUORATE_BLESS").is_some() {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("without-guesses.txt");
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("fewer-guesses.txt");
         return std::fs::write(file, ended.join("\n") + "\n").unwrap();
     }
 
     // CLAIMS.md takes its numbers from this list.
-    assert_eq!(ended, confirmed_slices(), "QUORATE_BLESS=1 writes model/without-guesses.txt again");
+    assert_eq!(ended, confirmed_slices(), "QUORATE_BLESS=1 writes model/fewer-guesses.txt again");
 }
