@@ -30,7 +30,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - name: Install Python, and let root use the clone
@@ -43,7 +43,7 @@ jobs:
           STAGE: ${{ matrix.stage }}
       - name: Keep the logs of a failed campaign's nodes
         if: failure() && matrix.stage == 'campaign'
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: campaign
           path: /tmp/quorate-campaign-*/*.log
