@@ -110,13 +110,17 @@ fn the_readme_has_the_recorded_bounds_of_quorum_intersection() {
     let row = row.expect("it is a main claim");
     for bounds in [
         "`eight`, `transfer`, `remove`, `replace`, `add`, `swap`, `demote`, `compact`, `reload`",
-        "up to 5 servers, 3 terms and 1 message in flight",
         "5 servers, 3 terms, 1 crash, 1 command, 2 membership changes",
         "snapshots, transfers",
     ] {
         assert!(row.contains(bounds), "CLAIMS.md lacks \"{bounds}\": {row}");
         assert!(include_str!("../../README.md").contains(bounds), "README lacks \"{bounds}\"");
     }
+
+    // No scenario has both of these maxima, and README says so.
+    assert!(row.contains("up to 5 servers, 3 terms and 1 message in flight"), "{row}");
+    let sentences = "1 message in flight.\n  Some have 5 servers and one has 3 terms, but none has both.";
+    assert!(include_str!("../../README.md").contains(sentences), "README lacks \"{sentences}\"");
 }
 
 /// A reader of the page must not take old results for present ones.

@@ -10,7 +10,7 @@ use serde::Deserialize;
 const PROGRAM: &str = "cargo run -p quorate-actors --";
 
 /// Each property of the actor model, with a bug that breaks it.
-const BUGS: [(&str, &str); 8] = [
+const BUGS: [(&str, &str); 9] = [
     ("ElectionSafety", "VotesTwice"),
     ("QuorumIntersection", "NoJointConsensus"),
     ("LeaseExclusive", "LongLease"),
@@ -19,6 +19,7 @@ const BUGS: [(&str, &str); 8] = [
     ("CommitSurvives", "IgnoresLogs"),
     ("StateMachineSafety", "IgnoresLogs"),
     ("NoFatalError", "IgnoresLogs"),
+    ("Refines", "VotesTwice"),
 ];
 
 /// The result of the actor model's default command.

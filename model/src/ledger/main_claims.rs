@@ -48,6 +48,7 @@ pub(super) fn section(results: &ResultFile) -> String {
 A *claim* is a property that must always hold. There are three kinds of evidence:
 
 - The [actor model](model/actors/README.md) runs the protocol's code in Stateright, and visits every state of a few small *scenarios*.
+  With [Refines](model/actors/README.md#refines), it compares each of their steps with the proof. That trusts the monitor, and proves nothing about the code beyond the bounds.
 - The checker runs the same protocol code. It searches {slices} small clusters with fixed bounds, the *slices*, which have {millions} million states.
   It catches all {mutants} mutants, each in a check chosen for it. A *mutant* is the protocol with one rule broken on purpose.
   Some of its [reductions](#reductions-and-limits) are guesses, which can hide a violation. The actor model shares two reductions: canonical names, and the forgetting of old times.

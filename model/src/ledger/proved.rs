@@ -93,7 +93,7 @@ pub(super) fn section() -> String {
 servers, terms, entries, membership changes, restarts and transfers. The machine assumes that the quorums of consecutive configurations intersect.
 Lean proves that assumption for joint consensus. You can [check the proof again](docs/audit/proof.md) with Lean and with the solver cvc5.
 
-[Refines](#all-claims) ties each step of the code to that machine: in the slices, in random runs of larger clusters, and in a node with [`--verify`](docs/audit/running-node.md).
+[Refines](#all-claims) ties each step of the code to that machine: in the scenarios and slices, in random runs of larger clusters, and in a node with [`--verify`](docs/audit/running-node.md).
 Refines can fail: of the mutants that break another safety claim, {broken} break Refines too. The others take only steps that the proof allows, for example by refusing
 more votes than necessary. [A list](model/src/ledger/unrefined.rs) gives the reason for each.
 
