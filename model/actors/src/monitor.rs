@@ -6,19 +6,21 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorate_spec::monitor::{BrokenStep, Monitor};
+use quorate_spec::property::ClaimSet;
 use quorate_spec::property::refines::Broken;
-use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{Durable, Protocol, Rules};
+use quorate_spec::{Durable, Duration, Protocol, Rules};
 
 use crate::Server;
 
-/// Why the monitor has rejected a step.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+/// Why the monitor has rejected a step. Without a claim, the monitor has panicked.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Rejection {
     /// The claims about one server that the step breaks.
     pub(crate) claims: ClaimSet,
     /// The proof's first guard that the step breaks, if it breaks one.
     pub(crate) guard: Option<Broken>,
+    /// How long the settings let a lease last, for the explanation.
+    pub(crate) lease: Option<Duration>,
 }
 
 impl Server {
@@ -48,9 +50,11 @@ pub(crate) fn rejection<T>(ask: impl FnOnce() -> Result<T, Box<BrokenStep>>) -> 
     // The monitor shares the log's code with the protocol, so a bug there can make it panic. The
     // server must still take the same step as without the monitor.
     let Ok(verdict) = catch_unwind(AssertUnwindSafe(ask)) else {
-        return Some(Rejection { claims: ClaimSet::of(&[Claim::Refines]), guard: None });
+        return Some(Rejection::default());
     };
 
-    let finding = verdict.err()?.finding();
-    Some(Rejection { claims: finding.claims, guard: finding.guard })
+    let step = verdict.err()?;
+    let finding = step.finding();
+    let lease = step.params().lease.map(|lease| lease.duration);
+    Some(Rejection { claims: finding.claims, guard: finding.guard, lease })
 }

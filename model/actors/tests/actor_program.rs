@@ -150,7 +150,7 @@ fn the_bounds_name_the_steps_that_they_leave_out() {
         "a request takes every entry that is due",
         "A request has at most 1 entry.",
         "A crash destroys the disk",
-        "It stays in flight until it is lost, so its answer needs a place of its own.",
+        "It stays in flight until it is lost, so its answer counts as a second message.",
         "Clocks go from 10 to 16 in steps of 2, at most 2 apart.",
         "Without clocks, NonDisruption is not checked.",
     ] {

@@ -66,7 +66,7 @@ fn the_table_of_scenarios_has_the_bounds_and_the_states_of_the_code() {
     let recorded = recorded();
     for (position, (row, scenario)) in rows.iter().zip(SCENARIOS).enumerate() {
         let states = recorded["scenarios"][position]["states"].as_u64().expect("a number");
-        let rivals = scenario.rivals.map_or("all".to_owned(), |rivals| format!("{rivals:?}"));
+        let rivals = scenario.may_campaign.map_or("all".to_owned(), |rivals| format!("{rivals:?}"));
         let bounds = [
             scenario.servers.ids().count().to_string(),
             scenario.max_term.0.to_string(),

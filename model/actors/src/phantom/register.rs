@@ -34,7 +34,7 @@ pub(crate) fn scenario() -> Scenario {
     Scenario {
         name: "phantom",
         crashes: Some(0),
-        candidates: Some(1),
+        max_candidates: Some(1),
         is_monitored: false,
         ..restart
     }

@@ -11,8 +11,8 @@ Checks every property in the default scenarios and random walks, and stops at
 the first counterexample.
 With a PROPERTY, it stops only at that property's counterexample or example.
 With a BUG, the default scenario is one that catches it.
-The property Refines shows each step to a monitor, which compares the step with
-the proof. A BUG or another PROPERTY turns Refines off, unless you name it.
+For the property Refines, a monitor compares each step with the proof. Another
+PROPERTY turns the monitor off. So does a BUG, unless you name Refines.
 `explore` serves the run in Stateright's Explorer, if the search finds one.
 Without a BUG and a run, it serves a scenario from its start.
 

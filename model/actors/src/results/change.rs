@@ -255,7 +255,7 @@ pub(super) fn written(server: &Server) -> Durable {
     disk
 }
 
-fn entry_at(log: &Log, index: Index) -> Option<EntryId> {
+pub(super) fn entry_at(log: &Log, index: Index) -> Option<EntryId> {
     Some(EntryId { term: log.term_at(index)?, index })
 }
 

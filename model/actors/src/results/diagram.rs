@@ -109,7 +109,7 @@ impl Drawing<'_> {
         let promises = servers_of(first).filter_map(promise).max();
         for (bar, until, colour) in [
             ("Green bar: a leader's lease", leases, LEASE),
-            ("Orange bar: a follower's promise not to vote", promises, PROMISE),
+            ("Orange bar: a server's promise not to vote", promises, PROMISE),
         ] {
             self.advance(first, LINE);
             let until = until.map_or(String::new(), |it| format!(", at first until {it}"));

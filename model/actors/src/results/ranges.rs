@@ -21,7 +21,7 @@ const SIZES: [Bound; 3] = [
 ];
 
 const EVENTS: [Bound; 4] = [
-    Bound { nouns: ["crash", "crashes"], value: |it| it.crashes.map_or(ANY, u64::from) },
+    Bound { nouns: ["crash", "crashes"], value: most_crashes },
     Bound { nouns: ["command", "commands"], value: |it| it.commands.map_or(ANY, u64::from) },
     Bound {
         nouns: ["read by Read-Index", "reads by Read-Index"],
@@ -32,6 +32,12 @@ const EVENTS: [Bound; 4] = [
         value: |it| u64::from(it.new_voters.is_some()),
     },
 ];
+
+/// A server loses its disk at most once.
+fn most_crashes(scenario: &Scenario) -> u64 {
+    let possible = if scenario.loses_disks { scenario.servers.ids().count() as u64 } else { ANY };
+    scenario.crashes.map_or(ANY, u64::from).min(possible)
+}
 
 /// One paragraph on the searches of these scenarios.
 pub(super) fn bounds_of_searches(scenarios: &[Scenario]) -> String {

@@ -6,16 +6,22 @@ use quorate_spec::property::Claim;
 use quorate_spec::property::entry::guard_sentence;
 use quorate_spec::{Body, Configuration, Kind, NodeId, RoleName};
 
-use super::change::{Change, change_in, memory, written};
-use super::labels::{members, other_members_on_disk, surplus, voters};
+use super::change::{Change, change_in, entry_at, memory, progresses, written};
+use super::labels::{lasting, members, other_members_on_disk, surplus, voters};
 use super::story::Steps;
 use super::text::listed;
 use crate::monitor::Rejection;
-use crate::servers_of;
+use crate::{Server, servers_of};
 
 /// What a failure of Refines means.
 const CONSEQUENCE: &str = "The proof covers only code whose steps the monitor accepts, so it no \
     longer covers this code. That need not mean harm.";
+
+/// What a step breaks if the monitor gives no verdict on it.
+const PANIC: Rule = Rule {
+    name: "Refines",
+    sentence: "The monitor can judge every step, but it has panicked at this one.",
+};
 
 /// A rule of the monitor.
 pub(super) struct Rule {
@@ -93,7 +99,12 @@ fn blame(run: &Steps, step: &RejectedStep) -> String {
     };
     let text = format!("{when}, {server:?} breaks the rule `{name}`: {sentence}");
 
-    match change_in(run, number).and_then(|change| hint(&change, rejection)) {
+    // Only this hint needs no step, and a wrong lease can date from the election before step 1.
+    let hint = match rejection.guard {
+        Some("lease_end") => long_lease(&run[number].0.actor_states[server.0 as usize], rejection),
+        _ => change_in(run, number).and_then(|change| hint(&change, rejection)),
+    };
+    match hint {
         Some(hint) => format!("{text} Here {server:?} {hint}."),
         None => text,
     }
@@ -116,7 +127,7 @@ fn rules(rejection: Rejection) -> Vec<Rule> {
         // Several checks share each of these guards. The claim beside it says which has failed.
         Some(guard) if guard.name.ends_with(" on disk") => rules.push(guard),
         Some(guard) => rules.insert(0, guard),
-        None if rules.is_empty() => rules.push(of_claim(Claim::Refines)),
+        None if rules.is_empty() => rules.push(PANIC),
         None => {}
     }
     rules
@@ -134,12 +145,27 @@ fn hint(change: &Change, rejection: Rejection) -> Option<String> {
         Some("enter_joint") => jump_of_voters(change),
         Some("is_addressed") => Some("acts on a message for its former id".to_owned()),
         Some("conflicts") => altered_members(change),
-        _ if rejection.claims.contains(Claim::DurableIndexSound) => {
-            let index = change.new.node.durable_index();
-            Some(format!("considers its log durable up to entry {index}"))
-        }
+        _ if rejection.claims.contains(Claim::DurableIndexSound) => overrated_disk(change.new),
         _ => None,
     }
+}
+
+fn long_lease(leader: &Server, rejection: Rejection) -> Option<String> {
+    let until = lasting(leader.view.lease_until?);
+    let answered = progresses(leader).filter_map(|(_, peer)| peer.heard.sent).max()?;
+    let length = rejection.lease?;
+
+    Some(format!(
+        "has a lease {until}. A lease may last {length}, and the latest answered request left at {answered}"
+    ))
+}
+
+fn overrated_disk(server: &Server) -> Option<String> {
+    let entry = entry_at(server.node.log(), server.node.durable_index())?;
+    let end = server.disk.log.last();
+    Some(format!(
+        "considers its log durable up to {entry:?}, but the log on its disk ends at {end:?}"
+    ))
 }
 
 fn late_vote(change: &Change) -> Option<String> {
@@ -191,7 +217,9 @@ fn older_log(change: &Change) -> Option<String> {
 /// What the server has in memory, but neither on disk nor in a pending write.
 fn unwritten(change: &Change) -> Option<String> {
     if let Some(missing) = surplus(&memory(change.new), &written(change.new)) {
-        return Some(format!("has a disk that will lack {missing}"));
+        return Some(format!(
+            "has {missing} in memory, but neither on disk nor in a pending write"
+        ));
     }
 
     let stored = other_members_on_disk(change.new)?;

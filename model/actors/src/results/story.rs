@@ -168,8 +168,15 @@ fn leaders(run: &Steps) -> Option<String> {
         Some(voter) => double_vote(run, voter, [a, b], term),
         None => "these two quorums share no server".into(),
     };
+
+    let still_leads = |id| {
+        let node = &server(end(run), id).node;
+        node.is_leader() && node.current_term() == term
+    };
+    let verb = if still_leads(a) && still_leads(b) { "both lead" } else { "have both led" };
+
     Some(format!(
-        "{a:?} and {b:?} both lead term {term}: {a:?} counted {:?} of {} {}, {b:?} counted {:?} of \
+        "{a:?} and {b:?} {verb} term {term}: {a:?} counted {:?} of {} {}, {b:?} counted {:?} of \
          {} {}, and {cause}.",
         first.group,
         first.among,
@@ -254,7 +261,7 @@ fn end_of_promise(run: &Steps, voter: NodeId) -> String {
     if step == 0 {
         format!("{voter:?} never gave")
     } else if step == run.len() {
-        format!("{voter:?} set aside for its vote, as only a handover allows")
+        format!("{voter:?} broke with its vote. Only a handover allows that")
     } else if fires(run, step, voter, Timer::Clock) {
         let now = server(&run[step].0, voter).now;
         format!("ended in step {step}, when {voter:?}'s own clock showed {now}")

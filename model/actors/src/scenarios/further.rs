@@ -2,7 +2,7 @@
 
 use quorate_spec::{Duration, Term};
 
-use super::{COARSE, FINE, PLAIN, group};
+use super::{ANY_NUMBER, COARSE, FINE, PLAIN, group};
 use crate::Scenario;
 
 /// These take seconds.
@@ -21,9 +21,9 @@ const FIVE: Scenario = Scenario {
     led: true,
     max_term: Term(2),
     in_flight: 1,
-    rivals: Some(group(&[0, 1])),
-    pre_candidates: Some(1),
-    sending: Some(Term(1)),
+    may_campaign: Some(group(&[0, 1])),
+    max_pre_candidates: Some(1),
+    last_sending_term: Some(Term(1)),
     is_lossy: false,
     ..PLAIN
 };
@@ -35,7 +35,7 @@ const VOTES: Scenario = Scenario {
     servers: group(&[0, 1, 2]),
     max_term: Term(1),
     in_flight: 1,
-    crashes: None,
+    crashes: ANY_NUMBER,
     ..PLAIN
 };
 
@@ -61,7 +61,7 @@ const OVERTAKE: Scenario = Scenario {
     servers: group(&[0, 1, 2]),
     max_term: Term(1),
     in_flight: 2,
-    candidates: Some(2),
+    max_candidates: Some(2),
     ..PLAIN
 };
 
@@ -78,7 +78,7 @@ const SHRINK: Scenario = Scenario {
     params: COARSE,
     tick: Duration(2),
     ticks: 3,
-    candidates: Some(2),
+    max_candidates: Some(2),
     ..PLAIN
 };
 
@@ -95,7 +95,7 @@ const GROW: Scenario = Scenario {
     params: COARSE,
     tick: Duration(2),
     ticks: 3,
-    candidates: Some(2),
+    max_candidates: Some(2),
     ..PLAIN
 };
 
@@ -107,7 +107,7 @@ const OUTAGE: Scenario = Scenario {
     led: true,
     max_term: Term(2),
     in_flight: 1,
-    crashes: None,
+    crashes: ANY_NUMBER,
     params: COARSE,
     tick: Duration(2),
     ticks: 3,
@@ -137,9 +137,9 @@ const NEWCOMER: Scenario = Scenario {
     led: true,
     max_term: Term(2),
     in_flight: 1,
-    rivals: Some(group(&[1, 3])),
-    pre_candidates: Some(1),
-    sending: Some(Term(1)),
+    may_campaign: Some(group(&[1, 3])),
+    max_pre_candidates: Some(1),
+    last_sending_term: Some(Term(1)),
     is_lossy: false,
     ..PLAIN
 };

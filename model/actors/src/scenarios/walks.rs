@@ -2,13 +2,13 @@
 
 use quorate_spec::{Duration, Term};
 
-use super::{FINE, NO_LEASE, group};
+use super::{ANY_NUMBER, FINE, NO_LEASE, group};
 use crate::Scenario;
 
 /// What the program and the tests sample by default.
 pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
 
-/// The base of every walk. `None` means "no limit": a walk may also ask for any members.
+/// The base of every walk. A walk may ask for any members, and limits no behaviour.
 const WALK: Scenario = Scenario {
     name: "",
     witnesses: &[],
@@ -22,10 +22,10 @@ const WALK: Scenario = Scenario {
     max_term: Term(20),
     in_flight: 16,
     duplicates: false,
-    crashes: None,
+    crashes: ANY_NUMBER,
     loses_disks: false,
-    commands: None,
-    reads: None,
+    commands: ANY_NUMBER,
+    reads: ANY_NUMBER,
     params: FINE,
     tick: Duration(1),
     ticks: 200,
@@ -33,10 +33,10 @@ const WALK: Scenario = Scenario {
     has_snapshots: true,
     has_transfers: true,
     steps: 1_000_000,
-    rivals: None,
-    candidates: None,
-    pre_candidates: None,
-    sending: None,
+    may_campaign: None,
+    max_candidates: None,
+    max_pre_candidates: None,
+    last_sending_term: None,
     batch: None,
     is_lossy: true,
 };
