@@ -87,7 +87,7 @@ fn checked(claim: Claim, results: &ResultFile) -> String {
 
     let result = result(claim, results);
     let text = format!(
-        "It {result}. With fewer guesses, it holds in {with_fewer_guesses}. Widest bounds: {most}."
+        "It {result}. Searches with fewer guesses confirm {with_fewer_guesses} passes. Widest bounds: {most}."
     );
     if absent.is_empty() { text } else { format!("{text} **Not with** {absent}.") }
 }
