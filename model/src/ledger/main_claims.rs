@@ -57,7 +57,7 @@ A *claim* is a property that must always hold. There are three kinds of evidence
 ## The main claims
 
 The bounds below come from different searches. For example, one search may have five servers, and another three terms, although none has both.
-The searches also have further limits: see [the scenarios](model/actors/README.md#what-is-checked) and [the words of the slices](#assumptions).
+The searches also have further limits: see [the scenarios](model/actors/README.md#the-scenarios) and [the words of the slices](#assumptions).
 "
     );
 
