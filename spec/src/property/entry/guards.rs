@@ -26,7 +26,7 @@ const SENTENCES: &[(Broken, &str)] = &[
     ("confirms_round", "A leader answers a read only after a quorum has confirmed it."),
     (
         "conflicts",
-        "Only a leader creates entries. Any other server takes a leader's entries and snapshots exactly as they were sent, and truncates only where they contradict its log.",
+        "A follower stores a leader's entries and snapshots exactly as they were sent, and truncates only where they contradict its log. Only a leader creates entries.",
     ),
     ("counts_answer", "A leader counts only what a follower has acknowledged in this term."),
     ("counts_pre_vote", "A pre-vote counts only in the term and the round that asked for it."),
@@ -42,7 +42,10 @@ const SENTENCES: &[(Broken, &str)] = &[
         "is_quorum",
         "An election and a commit each need a majority of the voters, and of both halves if they are joint. A server counts itself only where it is a voter, and only for what its disk has.",
     ),
-    ("leader", "Only a leader decides at which index a read is served."),
+    (
+        "leader",
+        "Only a leader decides at which index a read is served. A follower only passes on its leader's answer to that very read.",
+    ),
     ("leader_may_vote", "A leader grants no pre-vote, not even to itself."),
     (
         "leads_after_restart",
@@ -61,7 +64,10 @@ const SENTENCES: &[(Broken, &str)] = &[
         "A server votes only for a log that is at least as up to date as its own.",
     ),
     ("may_answer_read", "A read is served only at a committed index."),
-    ("may_commit", "A leader commits by counting copies only of an entry of its own term."),
+    (
+        "may_commit",
+        "A leader commits an entry by counting its copies only if that entry is of its own term.",
+    ),
     ("may_compact", "A snapshot covers only committed entries."),
     ("obeys_timeout_now", "A TimeoutNow begins only the term right after its sender's term."),
     ("prev_matches", "A follower accepts entries only if it has the entry before them."),
