@@ -118,7 +118,7 @@ fn the_readme_has_the_recorded_bounds_of_quorum_intersection() {
     }
 
     // No scenario has both of these maxima, and README says so.
-    assert!(row.contains("up to 5 servers, 3 terms and 1 message in flight"), "{row}");
+    assert!(row.contains("Widest bounds: 5 servers, 3 terms and 1 message in flight"), "{row}");
     let sentences =
         "1 message in flight.\n  Some have 5 servers and one has 3 terms, but none has both.";
     assert!(include_str!("../../README.md").contains(sentences), "README lacks \"{sentences}\"");

@@ -122,7 +122,7 @@ impl ActorResults {
         let states = grouped(holding.iter().map(|it| it.states).sum());
         let [servers, terms, messages] = widest(holding.iter().map(|it| &*it.bounds));
         let text = format!(
-            "It holds in {names}: {states} states, with up to {servers}, {terms} and {messages} in flight."
+            "It holds in {names}: {states} states. Widest bounds: {servers}, {terms} and {messages} in flight."
         );
 
         let sampled = Vec::from_iter(self.walks.iter().filter(|it| it.samples(property)));
@@ -130,7 +130,7 @@ impl ActorResults {
         let steps = grouped(sampled.iter().map(|it| it.steps).sum());
         let [servers, _, messages] = widest(sampled.iter().map(|it| &*it.bounds));
         format!(
-            "{text} Random walks sample {steps} steps, with up to {servers} and {messages} in flight. They reach term {term}."
+            "{text} Random walks sample {steps} steps, with up to {servers} and {messages} in flight. One reaches term {term}."
         )
     }
 

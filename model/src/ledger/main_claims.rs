@@ -51,12 +51,12 @@ A *claim* is a property that must always hold. There are three kinds of evidence
   With [Refines](model/actors/README.md#refines), it compares each of their steps with the proof. That trusts the monitor, and proves nothing about the code beyond the bounds.
 - The checker runs the same protocol code. It searches {slices} small clusters with fixed bounds, the *slices*, which have {millions} million states.
   It catches all {mutants} mutants, each in a check chosen for it. A *mutant* is the protocol with one rule broken on purpose.
-  Some of its [reductions](#reductions-and-limits) are guesses, which can hide a violation. The actor model shares two reductions: canonical names, and the forgetting of old times.
+  Some of its [reductions](#reductions-and-limits) are guesses, which can hide a violation. The actor model shares two reductions: canonical names, and the guess that old times no longer matter.
 - The [proof](#what-is-proved-and-what-is-checked) has no bounds, but is about the algorithm, not the code.
 
 ## The main claims
 
-The bounds below come from different searches. For example, one search may have five servers, and another three terms, although none has both.
+The *widest bounds* below come from different searches. For example, one search may have five servers, and another three terms, although none has both.
 The searches also have further limits: see [the scenarios](model/actors/README.md#the-scenarios) and [the words of the slices](#assumptions).
 "
     );

@@ -30,7 +30,7 @@ Three tests cover several rows. `.ci/long reductions` runs the last two.
 - [**Runs**](model/checker/tests/plain_runs/main.rs): the search must have visited each state of random runs that forget nothing. The test compares terms, roles, leases, logs and disks, but no messages or times.
   It covers most small slices without actors, under the sound rules and without drift.
 - [**Mutants**](model/tests/fewer_guesses.rs): every mutant runs in eight small clusters, with all guesses and with fewer. The test lists the violations that only the second search finds. [Further tests](model/tests/reductions.rs) compare each claim in small slices.
-- **Slices**: each of the {all} slices is searched with fewer guesses, up to the first depth with over {most} states. No verdict changes, and [{confirmed} searches](model/fewer-guesses.txt) end.
+- **Slices**: each of the {all} slices is searched with fewer guesses, up to the first depth with over {most} states. [{confirmed} searches](model/fewer-guesses.txt) end, with the same verdict. The others find no new violation.
 
 {TABLE}"
     )

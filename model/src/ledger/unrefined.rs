@@ -31,8 +31,8 @@ pub const UNREFINED: &[(&[Mutation], &str)] = &[
     ),
 ];
 
-/// Whether the mutant's counterexample breaks Refines too. None if a claim about progress catches the
-/// mutant: the proof says nothing of progress.
+/// Whether the mutant's counterexample breaks Refines too. None if NonDisruption or a claim about
+/// progress catches the mutant: the list says nothing of those.
 #[must_use]
 pub fn breaks_refines(mutation: Mutation) -> Option<bool> {
     let claim = mutation.killer();

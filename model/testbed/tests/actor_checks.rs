@@ -47,10 +47,11 @@ fn every_broken_rule_also_breaks_refines() {
     }
 }
 
+const README: &str = include_str!("../../actors/README.md");
+
 /// The cells of each row in the README's table of scenarios.
 fn table_of_scenarios() -> Vec<Vec<&'static str>> {
-    let page = include_str!("../../actors/README.md");
-    let table = page.lines().skip_while(|line| !line.starts_with("| scenario |"));
+    let table = README.lines().skip_while(|line| !line.starts_with("| scenario |"));
     let rows = table.take_while(|line| line.starts_with('|')).skip(2);
 
     let cells =
@@ -89,6 +90,18 @@ fn the_table_of_scenarios_has_the_bounds_and_the_states_of_the_code() {
             assert_eq!(row[1].contains(word), has_it, "{word} in {}", scenario.name);
         }
     }
+}
+
+#[test]
+fn the_readme_counts_the_limits_that_its_table_leaves_out() {
+    let led = SCENARIOS.iter().filter(|it| it.led).count();
+    let limited = SCENARIOS.iter().filter_map(|it| it.max_candidates.or(it.max_pre_candidates));
+
+    let sentence = format!(
+        "\n{led} scenarios begin with n0 as the leader of term 1, and {} limit simultaneous",
+        limited.count()
+    );
+    assert!(README.contains(&sentence), "{sentence}");
 }
 
 #[test]

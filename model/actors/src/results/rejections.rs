@@ -14,8 +14,8 @@ use crate::monitor::Rejection;
 use crate::{Server, servers_of};
 
 /// What a failure of Refines means.
-const CONSEQUENCE: &str = "The proof covers only code whose steps the monitor accepts, so it no \
-    longer covers this code. That need not mean harm.";
+const CONSEQUENCE: &str = "The monitor checks the proof's rules and some stricter ones, so the \
+    proof may no longer cover this code. That need not mean harm.";
 
 /// What a step breaks if the monitor gives no verdict on it.
 const PANIC: Rule = Rule {
