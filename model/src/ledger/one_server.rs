@@ -12,7 +12,7 @@ pub(super) fn section() -> String {
         "
 ### One server against every kind of input
 
-A slice is a chosen example. The {checks} checks of `quorate-model check one-server` instead give one real server every kind of input, within bounds. Some have seven servers, none more.
+A slice is a chosen example. The {checks} checks of `quorate-model check one-server` instead give one real server every kind of input, within bounds. No search has over seven voters, and random runs only sample.
 They judge Refines and the other claims about one server, {claims} in all. The safety of a whole cluster follows from that only by the proof.
 [Their page](docs/audit/one-server.md) explains the method, and lists the gaps.
 "

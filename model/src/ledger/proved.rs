@@ -94,8 +94,8 @@ servers, terms, entries, membership changes, restarts and transfers. The machine
 Lean proves that assumption for joint consensus. You can [check the proof again](docs/audit/proof.md) with Lean and with the solver cvc5.
 
 [Refines](#all-claims) ties each step of the code to that machine: in the scenarios and slices, in random runs of larger clusters, and in a node with [`--verify`](docs/audit/running-node.md).
-Refines can fail: {broken} mutants of other safety claims break it too, not counting those of NonDisruption.
-The counterexamples of [the others](model/src/ledger/unrefined.rs) have only steps that the proof allows.
+Refines can fail: at least {broken} mutants of other safety claims break it too.
+The counterexamples of [some others](model/src/ledger/unrefined.rs) have only steps that the proof allows.
 
 The table has the proved claims. All other claims are only checked within bounds. {WEAKER}
 

@@ -1,5 +1,5 @@
-//! Lists the mutants of a safety claim or a lease rule that the claim Refines does not catch, with the
-//! reason. `quorate-model mutants` and `model/tests/proof.rs` compare the list with the mutants.
+//! Lists the mutants of a safety claim or a lease rule whose steps the proof allows, with the reason.
+//! `quorate-model mutants` and `model/tests/proof.rs` compare the list with the mutants.
 
 use quorate_checker::state_space::progress::Benign;
 use quorate_spec::property::Claim;

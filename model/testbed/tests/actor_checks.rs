@@ -98,7 +98,8 @@ fn the_readme_counts_the_limits_that_its_table_leaves_out() {
     let limited = SCENARIOS.iter().filter_map(|it| it.max_candidates.or(it.max_pre_candidates));
 
     let sentence = format!(
-        "\n{led} scenarios begin with n0 as the leader of term 1, and {} limit simultaneous",
+        "In {led} scenarios, n0 already leads the first term. Simultaneous campaigns or pre-votes are \
+         limited in {} scenarios.",
         limited.count()
     );
     assert!(README.contains(&sentence), "{sentence}");
