@@ -43,15 +43,23 @@ recorders := "cargo test --workspace --test spec --test actors --test runs --tes
 
 # Rewrite counts, results and traces, but accept no new verdict (`--deep` adds the deep slices; names choose checks)
 [group('the protocol')]
-record *ARGUMENTS:
+record *ARGUMENTS: record-actors
     {{recorders}} --no-run
     "${CARGO_TARGET_DIR:-target}/debug/quorate-model" record {{ARGUMENTS}}
-    cargo run -p quorate-actors -- --json > target/actors.json && mv target/actors.json model/
     {{recorders}} -- --ignored record_the_tours
     QUORATE_BLESS=1 cargo test --workspace --test mutants
     QUORATE_BLESS=1 {{recorders}} -- clocks_beyond_the_drift_bound
     QUORATE_BLESS=1 {{recorders}} -- traces:: diagram::
     QUORATE_RECORD=1 cargo test --workspace --bin quorate the_manual_lists_the_commands
+
+# Rewrite only the actor model's default results, and the pages that quote them
+[group('the protocol')]
+record-actors:
+    results=$(cargo run -p quorate-actors -- --json) \
+        || { echo "Nothing is recorded. To see why, run: cargo run -p quorate-actors" >&2; exit 1; }; \
+        printf '%s\n' "$results" > model/actors.json
+    QUORATE_BLESS=1 cargo test --workspace --test model actor_records::
+    "${CARGO_TARGET_DIR:-target}/debug/quorate-model" claims --page
 
 # Run all checks against their pinned counts, and write CLAIMS.md and model/results.json
 [group('the protocol')]

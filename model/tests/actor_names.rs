@@ -107,9 +107,10 @@ fn an_explained_claim_begins_with_the_actor_model() {
     let scenarios = recorded["scenarios"].as_array().unwrap();
     let holds = |scenario: &Value, name: &str| scenario["properties"][name] == "holds";
     let names = scenarios[0]["properties"].as_object().unwrap().keys();
-    let properties =
-        Vec::from_iter(names.filter(|name| scenarios.iter().any(|it| holds(it, name))));
-    assert!(properties.iter().any(|name| *name == "ElectionSafety"), "{properties:?}");
+    // A user's own property is no claim.
+    let results = ActorResults::built_in();
+    let properties = Vec::from_iter(names.filter(|name| results.property(name).is_some()));
+    assert_eq!(properties.len(), 9, "{properties:?}");
     for name in properties {
         let text = printed(&format!("claims {name}"));
         let count = scenarios.iter().filter(|it| holds(it, name)).count();

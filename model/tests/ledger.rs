@@ -102,28 +102,6 @@ fn every_link_of_the_claims_page_leads_to_a_file() {
     }
 }
 
-/// README repeats some bounds of quorum intersection, and the scenarios that have them.
-#[test]
-fn the_readme_has_the_recorded_bounds_of_quorum_intersection() {
-    let text = page();
-    let row = text.split("\n\n**").find(|it| it.starts_with("Quorum intersection**"));
-    let row = row.expect("it is a main claim");
-    for bounds in [
-        "`eight`, `transfer`, `remove`, `replace`, `add`, `swap`, `demote`, `compact`, `reload`",
-        "5 servers, 3 terms, 1 crash, 1 command, 2 membership changes",
-        "snapshots, transfers",
-    ] {
-        assert!(row.contains(bounds), "CLAIMS.md lacks \"{bounds}\": {row}");
-        assert!(include_str!("../../README.md").contains(bounds), "README lacks \"{bounds}\"");
-    }
-
-    // No scenario has both of these maxima, and README says so.
-    assert!(row.contains("Widest bounds: 5 servers, 3 terms and 1 message in flight"), "{row}");
-    let sentences =
-        "1 message in flight.\n  Some have 5 servers and one has 3 terms, but none has both.";
-    assert!(include_str!("../../README.md").contains(sentences), "README lacks \"{sentences}\"");
-}
-
 /// A reader of the page must not take old results for present ones.
 #[test]
 fn the_claims_page_counts_results_of_an_older_specification() {

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod actor_names;
+mod actor_records;
 mod axioms;
 mod bounds;
 mod caches;

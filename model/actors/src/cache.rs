@@ -1,13 +1,23 @@
 //! Only for speed: millions of states consist of far fewer servers, so each step is computed once.
 
+use std::cell::RefCell;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
-use stateright::util::{HashableHashMap, HashableHashSet};
+use quorate_spec::NodeId;
+use stateright::util::HashableHashMap;
+use thread_local::ThreadLocal;
 
 use crate::server::Sent;
-use crate::{Event, Scenario, Server};
+use crate::{Event, Msg, Scenario, Server};
+
+/// A search spends much of its time on copies of states.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// A cache with so many servers begins anew. That bounds the memory of each further thread.
+const MOST_SERVERS: usize = 5_000;
 
 /// A server that is cheap to copy, and is hashed and renamed only once.
 #[derive(Clone)]
@@ -24,45 +34,70 @@ type React = Arc<dyn Fn(&mut Server, &Scenario, Event) -> Sent + Send + Sync>;
 /// The steps of one actor.
 pub(crate) struct Steps {
     react: React,
-    cache: Option<Mutex<Cache>>,
+    /// Threads that shared one cache would contend for its lock and its reference counts.
+    cache: Option<ThreadLocal<RefCell<Cache>>>,
 }
 
-#[derive(Default)]
-struct Cache {
-    steps: HashableHashMap<(Shared, Event), (Shared, Sent)>,
-    /// Equal servers share one copy.
-    servers: HashableHashSet<Shared>,
+/// The known steps of each server. Equal servers share the copy in the key.
+type Cache = HashableHashMap<Shared, HashableHashMap<Event, Step>>;
+
+struct Step {
+    /// The server after the step, unless it is unchanged.
+    changed: Option<Shared>,
+    sent: Sent,
 }
 
 impl Steps {
     pub(crate) fn new(react: React, is_cached: bool) -> Steps {
-        let cache = if is_cached { Some(Mutex::default()) } else { None };
-        Steps { react, cache }
+        Steps { react, cache: is_cached.then(ThreadLocal::new) }
     }
 
-    /// The server after the event, and the messages that it sends.
+    /// Sends the server's messages. Returns the server after the event, unless it is unchanged.
     pub(crate) fn take(
         &self,
         server: &Shared,
         scenario: &Scenario,
         event: Event,
-    ) -> (Shared, Sent) {
-        let Some(cache) = &self.cache else { return self.compute(server, scenario, event) };
-        let Cache { steps, servers } = &mut *cache.lock().expect("no step has panicked");
+        send: impl FnMut(NodeId, Msg),
+    ) -> Option<Shared> {
+        let Some(cache) = &self.cache else {
+            return self.compute(server, scenario, event).perform(send);
+        };
+        let mut cache = cache.get_or_default().borrow_mut();
 
-        let known = steps.entry((server.clone(), event)).or_insert_with_key(|(_, event)| {
-            let (next, sent) = self.compute(server, scenario, event.clone());
-            let next = servers.get(&next).cloned().unwrap_or(next);
-            servers.insert(next.clone());
-            (next, sent)
-        });
-        known.clone()
+        if let Some(step) = cache.get(server).and_then(|steps| steps.get(&event)) {
+            return step.perform(send);
+        }
+        if cache.len() >= MOST_SERVERS {
+            cache.clear();
+        }
+
+        let mut step = self.compute(server, scenario, event.clone());
+        if let Some(changed) = &mut step.changed {
+            let entry = cache.entry(changed.clone());
+            *changed = entry.key().clone();
+            entry.or_default();
+        }
+
+        let steps = cache.entry(server.clone()).or_default();
+        steps.entry(event).or_insert(step).perform(send)
     }
 
-    fn compute(&self, server: &Server, scenario: &Scenario, event: Event) -> (Shared, Sent) {
+    fn compute(&self, server: &Server, scenario: &Scenario, event: Event) -> Step {
         let mut next = server.clone();
         let sent = (self.react)(&mut next, scenario, event);
-        (Shared::from(next), sent)
+
+        let changed = if next == *server { None } else { Some(Shared::from(next)) };
+        Step { changed, sent }
+    }
+}
+
+impl Step {
+    fn perform(&self, mut send: impl FnMut(NodeId, Msg)) -> Option<Shared> {
+        for (to, msg) in &self.sent {
+            send(*to, msg.clone());
+        }
+        self.changed.clone()
     }
 }
 

@@ -15,32 +15,48 @@ mod properties;
 mod quorums;
 pub mod results;
 mod scenarios;
+pub mod search;
 mod server;
 mod start;
 mod symmetry;
 mod walk;
 mod witnesses;
 
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
 use quorate_spec::{Protocol, Rules};
+use stateright::Expectation;
 use stateright::actor::{ActorModel, ActorModelAction, ActorModelState, LossyNetwork, Network};
 
 pub use actor::{Event, Msg, RaftActor, Timer};
 pub use bounds::Scenario;
 pub use bugs::{BUGS, Bug};
 pub use cache::Shared;
-pub use properties::REFINES;
+pub use properties::{Invariant, PROPERTIES, REFINES};
 pub use quorums::Group;
-pub use scenarios::{LARGE, SCENARIOS, SMALL, WALKS};
+pub use scenarios::{DEEP, LARGE, SCENARIOS, SMALL, WALKS};
+use search::Sightings;
 pub use server::Server;
 pub use symmetry::symmetry;
-pub use witnesses::STAKES;
 
 /// The model of a cluster.
-pub type RaftModel = ActorModel<RaftActor, Scenario>;
+pub type RaftModel = ActorModel<RaftActor, Setup>;
 /// All servers, and the messages in flight.
 pub type State = ActorModelState<RaftActor>;
 /// A timer fires, or a message arrives or is lost.
 pub type Action = ActorModelAction<Msg, Timer, ()>;
+
+/// The model's configuration. Stateright's properties are plain functions of the model, so they
+/// find here what the threads of one search share.
+#[derive(Clone)]
+pub struct Setup {
+    /// The start and the bounds.
+    pub scenario: Scenario,
+    sightings: Arc<Sightings>,
+    is_stopped: Arc<AtomicBool>,
+}
 
 /// Builds the model of this scenario. With [`Bug::None`], the servers follow production's rules.
 pub fn model(scenario: Scenario, bug: Bug) -> RaftModel {
@@ -50,12 +66,18 @@ pub fn model(scenario: Scenario, bug: Bug) -> RaftModel {
 /// Like [`model`], for a search that may be for one property or witness.
 ///
 /// The monitor would stop a search before the harm that the user wants to see. So it stays off for a
-/// planted bug and for another property, unless the search is for Refines.
+/// planted bug and for another property, unless the search is for Refines. Likewise, a planted bug
+/// meets a user's own property only in a search for that property.
 pub fn model_for(scenario: Scenario, bug: Bug, wanted: Option<&str>) -> RaftModel {
     let wants_monitor = wanted.map_or(bug == Bug::None, |name| name == REFINES);
     let scenario = Scenario { is_monitored: scenario.is_monitored && wants_monitor, ..scenario };
 
-    model_of(scenario, bug.protocol(scenario.params))
+    let mut model = model_of(scenario, bug.protocol(scenario.params));
+    if bug != Bug::None {
+        let is_users = |name| Invariant::named(name).is_some_and(|it| !it.is_claimed());
+        model.properties.retain(|it| !is_users(it.name) || wanted == Some(it.name));
+    }
+    model
 }
 
 /// The model under any rules. The scenario alone says whether the monitor runs.
@@ -73,15 +95,18 @@ where
     };
     let losses = if scenario.is_lossy { LossyNetwork::Yes } else { LossyNetwork::No };
 
-    let mut model = ActorModel::new(scenario, ())
+    let mut model = ActorModel::new(Setup::from(scenario), ())
         .actors(actors)
         .init_network(network)
         .lossy_network(losses)
         .within_boundary(is_within_bounds);
 
-    model.properties = properties::safety();
-    model.properties.extend(scenario.is_monitored.then(properties::refines));
-    model.properties.extend(witnesses::all());
+    for property in PROPERTIES.iter().filter(|it| scenario.is_monitored || it.name != REFINES) {
+        model = model.property(Expectation::Always, property.name, property.condition);
+    }
+    for (name, condition) in witnesses::all() {
+        model = model.property(Expectation::Sometimes, name, condition);
+    }
     model
 }
 
@@ -93,16 +118,39 @@ pub fn with_monitor(model: &RaftModel) -> RaftModel {
     monitored
 }
 
-/// The names of the nine properties.
-pub fn property_names() -> impl Iterator<Item = &'static str> {
-    STAKES.into_iter().map(|(property, _)| property).chain([REFINES])
+/// The same steps, without the monitor and its property.
+fn without_monitor(model: &RaftModel) -> RaftModel {
+    let mut unmonitored = model.clone();
+    unmonitored.cfg.scenario.is_monitored = false;
+    unmonitored.actors = model.actors.iter().map(RaftActor::without_monitor).collect();
+    unmonitored.properties.retain(|it| it.name != REFINES);
+    unmonitored
 }
 
-fn is_within_bounds(scenario: &Scenario, state: &State) -> bool {
+/// The names of the nine properties that the project claims.
+pub fn property_names() -> impl Iterator<Item = &'static str> {
+    PROPERTIES.iter().filter(|it| it.is_claimed()).map(|it| it.name)
+}
+
+fn is_within_bounds(setup: &Setup, state: &State) -> bool {
     let messages = state.network.iter_deliverable().map(|envelope| envelope.msg);
-    scenario.contains(servers_of(state), messages, state.network.len())
+    setup.contains(servers_of(state), messages, state.network.len())
 }
 
 fn servers_of(state: &State) -> impl Iterator<Item = &Server> + Clone {
     state.actor_states.iter().map(|server| &***server)
+}
+
+impl From<Scenario> for Setup {
+    fn from(scenario: Scenario) -> Setup {
+        Setup { scenario, sightings: Arc::default(), is_stopped: Arc::default() }
+    }
+}
+
+impl Deref for Setup {
+    type Target = Scenario;
+
+    fn deref(&self) -> &Scenario {
+        &self.scenario
+    }
 }

@@ -1,36 +1,118 @@
 //! What must hold in every state. Each property has a function that finds the servers which break it.
 
 use quorate_spec::{EntryId, Index, Term};
-use stateright::Property;
 
-use crate::{Group, RaftModel, Server, State, servers_of};
+use crate::witnesses::{Witness, stakes};
+use crate::{Bug, Group, RaftModel, Server, State, servers_of};
 
 type Pair<'a> = (&'a Server, &'a Server);
 
 /// The name of the property that the monitor decides.
 pub const REFINES: &str = "Refines";
 
-/// The properties about harm. Every check has all of these.
-pub(crate) fn safety() -> Vec<Property<RaftModel>> {
-    vec![
-        Property::always("ElectionSafety", |_, state| two_leaders(state).is_none()),
-        Property::always("QuorumIntersection", |_, state| disjoint_quorums(state).is_none()),
-        Property::always("LeaseExclusive", |_, state| overtaken_lease(state).is_none()),
-        Property::always("NonDisruption", |_, state| disrupted_leader(state).is_none()),
-        Property::always("NoStaleRead", |_, state| {
-            stale_lease(state).is_none() && servers_of(state).all(|s| s.past.stale_read.is_none())
-        }),
-        Property::always("CommitSurvives", |_, state| losable_commit(state).is_none()),
-        Property::always("StateMachineSafety", |_, state| conflicting_commits(state).is_none()),
-        Property::always("NoFatalError", |_, state| {
-            servers_of(state).all(|s| s.past.fatal.is_none() && !s.past.panicked)
-        }),
-    ]
+/// All that the model knows of one property. Only the name and the condition are required.
+pub struct Invariant {
+    /// Its name on the command line and in the results.
+    pub name: &'static str,
+    /// What must be true in every state.
+    pub condition: fn(&RaftModel, &State) -> bool,
+    /// The property `holds` only where one of these events puts it at stake.
+    pub witnesses: &'static [Witness],
+    /// Whether a scenario without clocks could never break it.
+    pub needs_clocks: bool,
+    /// Tests demand that one of these bugs breaks the property wherever it `holds`.
+    pub bugs: &'static [Bug],
 }
 
-/// The monitor has accepted every step, request and restart so far.
-pub(crate) fn refines() -> Property<RaftModel> {
-    Property::always(REFINES, |_, state| servers_of(state).all(|s| s.past.rejections.is_empty()))
+/// The fields that a property may leave out.
+const PLAIN: Invariant =
+    Invariant { name: "", condition: |_, _| false, witnesses: &[], needs_clocks: false, bugs: &[] };
+
+/// If a state breaks several properties, its run is about the first. So harm stands before Refines.
+pub const PROPERTIES: &[Invariant] = &[
+    Invariant {
+        name: "ElectionSafety",
+        condition: |_, state| two_leaders(state).is_none(),
+        witnesses: &[("RivalInLeadersTerm", stakes::rival_in_leaders_term)],
+        bugs: &[Bug::VotesTwice],
+        ..PLAIN
+    },
+    Invariant {
+        name: "QuorumIntersection",
+        condition: |_, state| disjoint_quorums(state).is_none(),
+        witnesses: &[("MajoritiesCouldMiss", stakes::majorities_could_miss)],
+        bugs: &[Bug::NoJointConsensus],
+        ..PLAIN
+    },
+    Invariant {
+        name: "LeaseExclusive",
+        condition: |_, state| overtaken_lease(state).is_none(),
+        witnesses: &[("RivalDuringLease", stakes::rival_during_lease)],
+        bugs: &[Bug::LongLease],
+        ..PLAIN
+    },
+    Invariant {
+        name: "NonDisruption",
+        condition: |_, state| disrupted_leader(state).is_none(),
+        witnesses: &[("RivalOfHeardLeader", stakes::rival_of_heard_leader)],
+        needs_clocks: true,
+        bugs: &[Bug::NoPreVote],
+    },
+    Invariant {
+        name: "NoStaleRead",
+        condition: |_, state| {
+            stale_lease(state).is_none() && servers_of(state).all(|s| s.past.stale_read.is_none())
+        },
+        witnesses: &[("LeaderLags", stakes::leader_lags)],
+        // The leader that lags may be a deposed one, or a new one.
+        bugs: &[Bug::LongLease, Bug::LeaseBeforeOwnCommit],
+        ..PLAIN
+    },
+    Invariant {
+        name: "CommitSurvives",
+        condition: |_, state| losable_commit(state).is_none(),
+        // A snapshot or a slow disk can lose an entry without any election.
+        witnesses: &[
+            ("RivalLacksCommit", stakes::rival_lacks_commit),
+            ("SnapshotOvertaken", stakes::snapshot_overtaken),
+            ("RefusalAheadOfDisk", stakes::refusal_ahead_of_disk),
+        ],
+        bugs: &[Bug::IgnoresLogs],
+        ..PLAIN
+    },
+    Invariant {
+        name: "StateMachineSafety",
+        condition: |_, state| conflicting_commits(state).is_none(),
+        witnesses: &[("LogsConflict", stakes::logs_conflict)],
+        bugs: &[Bug::IgnoresLogs],
+        ..PLAIN
+    },
+    Invariant {
+        name: "NoFatalError",
+        condition: |_, state| servers_of(state).all(|s| s.past.fatal.is_none() && !s.past.panicked),
+        witnesses: &[("LogsConflict", stakes::logs_conflict)],
+        bugs: &[Bug::IgnoresLogs],
+        ..PLAIN
+    },
+    // Add your own properties here.
+    Invariant {
+        name: REFINES,
+        condition: |_, state| servers_of(state).all(|s| s.past.rejections.is_empty()),
+        bugs: &[Bug::ForgetsVote],
+        ..PLAIN
+    },
+];
+
+impl Invariant {
+    /// `None` for the name of a witness.
+    pub fn named(name: &str) -> Option<&'static Invariant> {
+        PROPERTIES.iter().find(|property| property.name == name)
+    }
+
+    /// Whether the project claims this property. No test makes demands of one without `bugs`.
+    pub fn is_claimed(&self) -> bool {
+        !self.bugs.is_empty()
+    }
 }
 
 /// Two servers have led the same term, at once or one after the other.

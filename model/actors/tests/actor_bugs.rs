@@ -4,7 +4,8 @@
 
 use quorate_actors::results::{Outcome, Verdict, search, steps};
 use quorate_actors::{
-    BUGS, Bug, REFINES, SCENARIOS, STAKES, Scenario, model, model_for, property_names,
+    BUGS, Bug, DEEP, Invariant, PROPERTIES, REFINES, SCENARIOS, Scenario, model, model_for,
+    property_names,
 };
 use stateright::Expectation;
 
@@ -102,18 +103,29 @@ fn every_property_is_put_to_the_test() {
     let needed = Vec::from_iter(SCENARIOS.iter().flat_map(|scenario| scenario.witnesses));
 
     // Refines needs no witness, and nearly every bug breaks it.
-    for property in properties.iter().filter(|it| it.name != REFINES) {
-        let name = &property.name;
-        if property.expectation == Expectation::Always {
-            assert!(broken.contains(&name), "add {name} to a row of BUGS with a default scenario");
-            assert!(STAKES.iter().any(|it| it.0 == *name), "{name} has no witness in STAKES");
-        } else {
-            assert!(needed.contains(&name), "no default scenario has {name} among its witnesses");
-        }
+    let (claimed, users): (Vec<_>, Vec<_>) = PROPERTIES.iter().partition(|it| it.is_claimed());
+    for Invariant { name, witnesses, .. } in claimed.iter().filter(|it| it.name != REFINES) {
+        assert!(broken.contains(&name), "add {name} to a row of BUGS with a default scenario");
+        assert!(!witnesses.is_empty(), "{name} has no witness");
     }
 
-    let stakes = STAKES.iter().map(|(_, witness)| witness);
-    for name in Scenario::all().flat_map(|it| it.witnesses).chain(stakes) {
+    for witness in properties.iter().filter(|it| it.expectation == Expectation::Sometimes) {
+        let name = &witness.name;
+        let is_users = users.iter().flat_map(|it| it.witnesses).any(|(own, _)| own == name);
+        assert!(is_users || needed.contains(&name), "no default scenario needs the witness {name}");
+    }
+
+    for name in Scenario::all().flat_map(|it| it.witnesses) {
         assert!(properties.iter().any(|it| it.name == *name), "there is no witness {name}");
+    }
+}
+
+#[test]
+fn a_deep_scenario_differs_from_a_default_one_only_in_its_second_message() {
+    for deep in DEEP {
+        let usual = SCENARIOS.iter().find(|it| it.name == deep.name).expect("a default scenario");
+
+        assert_eq!((deep.in_flight, deep.witnesses), (2, usual.witnesses));
+        assert_eq!(Scenario { in_flight: 1, ..*deep }.to_string(), usual.to_string());
     }
 }

@@ -12,7 +12,8 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-actors");
 const LOST_PROMISE: &str = "ForgetsPromise LeaseExclusive --crashes 2";
 
 fn run(arguments: &str) -> Output {
-    Command::new(PROGRAM).args(arguments.split(' ')).output().expect("the program starts")
+    let mut program = Command::new(PROGRAM);
+    program.arg("--threads=1").args(arguments.split(' ')).output().expect("the program starts")
 }
 
 /// The exit code, and the report on the first scenario.
@@ -40,7 +41,9 @@ struct Explorer {
 impl Explorer {
     fn open(arguments: &str) -> Explorer {
         let mut command = Command::new(PROGRAM);
-        command.args(["explore", "--address=127.0.0.1:0"]).args(arguments.split_whitespace());
+        command
+            .args(["explore", "--threads=1", "--address=127.0.0.1:0"])
+            .args(arguments.split_whitespace());
         let mut program = command.stdout(Stdio::piped()).spawn().expect("the program starts");
         let lines = BufReader::new(program.stdout.as_mut().expect("a pipe")).lines();
         let lines = lines.map_while(Result::ok).take_while(|line| !line.starts_with("Press"));

@@ -25,18 +25,18 @@ const BUGS: [(&str, &str); 9] = [
 /// The result of the actor model's default command.
 #[derive(Deserialize)]
 pub struct ActorResults {
-    scenarios: Vec<Scenario>,
+    pub(super) scenarios: Vec<Scenario>,
     #[serde(default)]
     walks: Vec<RandomWalks>,
 }
 
 #[derive(Deserialize)]
-struct Scenario {
-    name: String,
+pub(super) struct Scenario {
+    pub(super) name: String,
     #[serde(default)]
-    bounds: String,
-    states: u64,
-    properties: BTreeMap<String, String>,
+    pub(super) bounds: String,
+    pub(super) states: u64,
+    pub(super) properties: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]

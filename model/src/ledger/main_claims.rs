@@ -9,7 +9,7 @@ use super::claim::widest;
 use super::proved::PROVED;
 use super::reductions::confirmed_slices;
 use super::results::ResultFile;
-use super::{ActorResults, result, slices_of};
+use super::{ActorResults, DeepActorResults, result, slices_of};
 
 /// Each topic, its claim, and the scope of its theorem. The actor model's property has the claim's name.
 const MAIN_CLAIMS: [(&str, Claim, &str); 4] = [
@@ -30,6 +30,9 @@ const MAIN_CLAIMS: [(&str, Claim, &str); 4] = [
 /// Raft itself has these exceptions, so they stand beside the claim, and not beside one kind of evidence.
 const EARLIER_PRE_VOTE: &str = " Raft still lets a leader be deposed after a handover, or by \
     pre-votes that a quorum granted before it heard that leader.";
+
+const DEEP: &str =
+    "Actor model [with 2 messages in flight](model/actors/README.md#two-messages-in-flight)";
 
 /// Whether the beginning of the page states this claim.
 pub(super) fn includes(claim: Claim) -> bool {
@@ -62,12 +65,14 @@ The searches also have further limits: see [the scenarios](model/actors/README.m
     );
 
     let actors = ActorResults::built_in();
+    let deep = DeepActorResults::built_in();
     for (topic, claim, scope) in MAIN_CLAIMS {
         let exception = if claim == Claim::NonDisruption { EARLIER_PRE_VOTE } else { "" };
         let command = String::from_iter(ActorResults::breaking(claim.name()));
         let lines = [
             format!("**{topic}** ({claim}). {}{exception}\n", claim.entry().sentence),
             format!("- Actor model: {}", actors.with_bounds(claim.name())),
+            format!("- {DEEP}: {}", deep.sentences(claim.name())),
             format!("- Checker: {}", checked(claim, results)),
             format!("- {}", proved(claim, scope)),
             format!("- Watch a bug break it: `{command}`"),
@@ -85,10 +90,16 @@ fn checked(claim: Claim, results: &ResultFile) -> String {
     let confirmed = confirmed_slices();
     let with_fewer_guesses = holds.iter().filter(|slice| confirmed.contains(&slice.name)).count();
 
-    let result = result(claim, results);
-    let text = format!(
-        "It {result}. Searches with fewer guesses confirm {with_fewer_guesses} passes. Widest bounds: {most}."
-    );
+    let repeated = if with_fewer_guesses == holds.len() {
+        "Each pass is confirmed with fewer guesses.".to_owned()
+    } else {
+        format!(
+            "With fewer guesses, {with_fewer_guesses} of the passes are confirmed, and the other searches \
+             stop at a limit without a violation."
+        )
+    };
+
+    let text = format!("It {}. {repeated} Widest bounds: {most}.", result(claim, results));
     if absent.is_empty() { text } else { format!("{text} **Not with** {absent}.") }
 }
 

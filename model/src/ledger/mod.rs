@@ -5,6 +5,7 @@
 //! `quorate-model claims` writes the page only if every check has its expected result, and
 //! `quorate-model claims --check` runs all checks again.
 
+mod actor_deep;
 mod actor_model;
 mod claim;
 mod decisions;
@@ -31,6 +32,8 @@ use quorate_spec::property::{AddedClaim, Claim};
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::counted;
 
+#[doc(hidden)]
+pub use actor_deep::DeepActorResults;
 pub use actor_model::ActorResults;
 pub use claim::{commands, rows, summary};
 use matrix::Matrix;

@@ -1,8 +1,12 @@
 //! Checks the actor model itself: each planted bug has a counterexample, and no reduction hides one.
 
-use quorate_actors::results::{Outcome, grouped, search};
+mod pages;
+
+use pages::{README, figures_beside, table};
+use quorate_actors::search::{Outcome, search};
 use quorate_actors::{
-    BUGS, Bug, REFINES, SCENARIOS, Scenario, model, model_for, property_names, symmetry,
+    BUGS, Bug, Invariant, PROPERTIES, REFINES, SCENARIOS, Scenario, model, model_for,
+    property_names, symmetry,
 };
 use serde_json::Value;
 use stateright::util::HashableHashSet;
@@ -47,26 +51,13 @@ fn every_broken_rule_also_breaks_refines() {
     }
 }
 
-const README: &str = include_str!("../../actors/README.md");
-
-/// The cells of each row in the README's table of scenarios.
-fn table_of_scenarios() -> Vec<Vec<&'static str>> {
-    let table = README.lines().skip_while(|line| !line.starts_with("| scenario |"));
-    let rows = table.take_while(|line| line.starts_with('|')).skip(2);
-
-    let cells =
-        |row: &'static str| row.trim_matches('|').split('|').map(|it| it.trim_matches([' ', '`']));
-    rows.map(|row| cells(row).collect()).collect()
-}
-
+/// `model/tests/actor_records.rs` compares the columns of states.
 #[test]
-fn the_table_of_scenarios_has_the_bounds_and_the_states_of_the_code() {
-    let rows = table_of_scenarios();
+fn the_table_of_scenarios_has_the_bounds_of_the_code() {
+    let rows = table("scenario");
     assert_eq!(rows.len(), SCENARIOS.len());
 
-    let recorded = recorded();
-    for (position, (row, scenario)) in rows.iter().zip(SCENARIOS).enumerate() {
-        let states = recorded["scenarios"][position]["states"].as_u64().expect("a number");
+    for (row, scenario) in rows.iter().zip(SCENARIOS) {
         let rivals = scenario.may_campaign.map_or("all".to_owned(), |rivals| format!("{rivals:?}"));
         let bounds = [
             scenario.servers.ids().count().to_string(),
@@ -74,10 +65,9 @@ fn the_table_of_scenarios_has_the_bounds_and_the_states_of_the_code() {
             scenario.in_flight.to_string(),
             rivals.trim_matches(['{', '}']).to_owned(),
             if scenario.is_lossy { "yes" } else { "no" }.to_owned(),
-            grouped(states as usize),
         ];
         assert_eq!(row[0], scenario.name);
-        assert_eq!(row[2..8], bounds, "{}", scenario.name);
+        assert_eq!(row[2..7], bounds, "{}", scenario.name);
 
         for (word, has_it) in [
             ("crash", scenario.crashes != Some(0)),
@@ -97,27 +87,35 @@ fn the_readme_counts_the_limits_that_its_table_leaves_out() {
     let led = SCENARIOS.iter().filter(|it| it.led).count();
     let limited = SCENARIOS.iter().filter_map(|it| it.max_candidates.or(it.max_pre_candidates));
 
-    let sentence = format!(
-        "In {led} scenarios, n0 already leads the first term. Simultaneous campaigns or pre-votes are \
-         limited in {} scenarios.",
-        limited.count()
-    );
-    assert!(README.contains(&sentence), "{sentence}");
+    assert_eq!(figures_beside(README, ".ci/long actor-scenarios"), [led, limited.count()]);
+}
+
+#[test]
+fn the_front_page_has_the_ranges_of_the_bounds() {
+    let bounds: [fn(&Scenario) -> usize; 3] =
+        [|it| it.servers.ids().count(), |it| it.max_term.0 as usize, |it| it.in_flight];
+
+    let mut ranges = Vec::new();
+    for bound in bounds {
+        ranges.extend(SCENARIOS.iter().map(bound).min());
+        ranges.extend(SCENARIOS.iter().map(bound).max());
+    }
+    assert_eq!(figures_beside(include_str!("../../../README.md"), "#the-scenarios"), ranges);
 }
 
 #[test]
 fn each_bug_to_try_does_harm_in_its_scenario() {
     let mut harmless = Vec::new();
-    for row in table_of_scenarios() {
+    for row in table("scenario") {
         let scenario = named(row[0]);
-        let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == row[8]);
+        let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == row[9]);
 
         let checker = model(scenario, bug.expect("the bug exists")).checker();
         let checker = checker.symmetry_fn(symmetry(&scenario));
         let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
 
         if property_names().all(|property| checker.discovery(property).is_none()) {
-            harmless.push(format!("{} {}", row[0], row[8]));
+            harmless.push(format!("{} {}", row[0], row[9]));
         }
     }
     assert!(harmless.is_empty(), "{harmless:#?}");
@@ -125,25 +123,13 @@ fn each_bug_to_try_does_harm_in_its_scenario() {
 
 #[test]
 fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
-    let own_bugs: [(&str, &[Bug]); 9] = [
-        ("ElectionSafety", &[Bug::VotesTwice]),
-        ("QuorumIntersection", &[Bug::NoJointConsensus]),
-        ("LeaseExclusive", &[Bug::LongLease]),
-        ("NonDisruption", &[Bug::NoPreVote]),
-        // The leader that lags may be a deposed one, or a new one.
-        ("NoStaleRead", &[Bug::LongLease, Bug::LeaseBeforeOwnCommit]),
-        ("CommitSurvives", &[Bug::IgnoresLogs]),
-        ("StateMachineSafety", &[Bug::IgnoresLogs]),
-        ("NoFatalError", &[Bug::IgnoresLogs]),
-        ("Refines", &[Bug::ForgetsVote]),
-    ];
-    assert!(own_bugs.iter().map(|(property, _)| *property).eq(property_names()));
-
     let recorded = recorded();
     let mut unbroken = Vec::new();
     for scenario in recorded["scenarios"].as_array().expect("a list") {
         let name = scenario["name"].as_str().expect("a text");
-        for (property, bugs) in own_bugs {
+        for &Invariant { name: property, bugs, .. } in
+            PROPERTIES.iter().filter(|it| it.is_claimed())
+        {
             let bugs = match (name, property) {
                 // These have no rival.
                 ("snapshot", "CommitSurvives") => &[Bug::DropsMatchingLog],

@@ -1,7 +1,7 @@
 //! The text of `--help`, and the advice for a word that the program does not know.
 
 use quorate_actors::results::wrapped;
-use quorate_actors::{BUGS, Bug, LARGE, SCENARIOS, SMALL, Scenario, WALKS, model};
+use quorate_actors::{BUGS, Bug, DEEP, LARGE, SCENARIOS, SMALL, Scenario, WALKS, model};
 
 const USAGE: &str = "\
 Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
@@ -16,12 +16,14 @@ PROPERTY turns the monitor off. So does a BUG, unless you name Refines.
 `explore` serves the run in Stateright's Explorer, if the search finds one.
 Without a BUG and a run, it serves a scenario from its start.
 
+  --deep                searches default scenarios with two messages in flight
   --terms N             the last term
   --in-flight N         how many messages the network may hold
   --crashes N           how many crashes there may be, or `any`
   --steps N             how many steps each walk takes
   --seed N              draws other walks
   --time-limit SECONDS  ends the whole check early. There is none by default
+  --threads N           limits the whole check. The default is one for each core
   --no-refines          searches without the monitor, and so only for harm
   -v, --verbose         adds all bounds, and a table of all verdicts
   --json                prints the result for programs
@@ -34,8 +36,10 @@ const OTHER_CLUSTERS: &str = "\
 For other clusters, use the larger checker. For example:
 cargo run --release -p quorate-model -- check --voters 4 --terms 1";
 
-const OPTIONS: [&str; 12] = [
+const OPTIONS: [&str; 14] = [
     "explore",
+    "--deep",
+    "--threads",
     "--terms",
     "--in-flight",
     "--crashes",
@@ -63,6 +67,7 @@ pub(crate) fn help() -> String {
     let lists = [
         format!("Default scenarios: {}", names(&SCENARIOS)),
         format!("Default random walks: {}", names(&WALKS)),
+        format!("Scenarios of --deep: {}", names(DEEP)),
         format!("Further scenarios: {}", names(&SMALL)),
         format!("Large scenarios: {}", names(&LARGE)),
         format!("Bugs: {}", bugs().join(" ")),

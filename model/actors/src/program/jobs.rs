@@ -1,82 +1,154 @@
-//! Searches one scenario on each processor, and keeps the time limit.
+//! Shares the threads among the searches of a check, and keeps the time limit.
 
-use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex};
-use std::thread;
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, mpsc};
+use std::thread::{self, Scope};
 use std::time::{Duration, Instant};
 
-use quorate_actors::results::{Outcome, interrupt, search};
-use quorate_actors::{STAKES, Scenario, model_for};
+use quorate_actors::search::{Outcome, Search, Stage};
+use quorate_actors::{Bug, Invariant, LARGE, REFINES, Scenario, model_for};
 
+use crate::deep::recorded_states;
 use crate::progress::Progress;
 use crate::request::Request;
 
 /// Most bugs show within so many steps of some walk.
 const SHORT_WALK: usize = 100_000;
 
-/// One search, as its thread sees it.
-struct Job {
-    scenario: Scenario,
-    states: Arc<AtomicUsize>,
-    result: Sender<Outcome>,
-}
-
-/// One search, as the main thread sees it.
-struct Awaited {
-    scenario: Scenario,
+/// One search, or the walks of one scenario.
+pub(crate) struct Job {
+    pub(crate) scenario: Scenario,
+    pub(crate) recorded_states: Option<NonZeroUsize>,
     /// Whether it takes only the first steps of a walk that is repeated in full later.
     is_short: bool,
-    states: Arc<AtomicUsize>,
-    result: Receiver<Outcome>,
+    so_far: Mutex<(Stage, usize)>,
+}
+
+/// What all threads share.
+struct Check<'a> {
+    request: &'a Request,
+    jobs: Vec<Job>,
+    is_stopped: AtomicBool,
 }
 
 /// The outcomes in the order of the scenarios, up to the first that has a run. So the result does not
-/// depend on the number of processors.
+/// depend on the number of threads.
 pub(crate) fn search_all(request: &Request) -> Result<Vec<Outcome>, &'static str> {
-    let awaited = start_jobs(request);
-    let mut progress = Progress::new(awaited.len());
+    let check = Check { request, jobs: plan(request), is_stopped: AtomicBool::new(false) };
 
-    let mut outcomes = Vec::new();
-    for job in awaited {
-        let outcome = wait_for(&job, request.time_limit, &mut progress)?;
-        let has_run = outcome.run.is_some();
+    let outcomes = thread::scope(|scope| {
+        let outcomes = check.run_jobs(scope);
+        check.is_stopped.store(true, Ordering::Relaxed);
+        outcomes
+    })?;
 
-        // The run of a short walk is also the run of the full one.
-        if has_run || !job.is_short {
-            let scenario = Scenario { steps: job.scenario.steps, ..outcome.scenario };
-            outcomes.push(Outcome { scenario, ..outcome });
-        }
-        if has_run {
-            break;
-        }
-    }
-
-    // The other searches would go on beside the Explorer.
-    interrupt();
-    Ok(outcomes)
+    // The run of a short walk is also the run of the full one.
+    let pairs = check.jobs.iter().zip(outcomes);
+    let kept = pairs.filter(|(job, outcome)| !job.is_short || outcome.run.is_some());
+    Ok(kept.map(|(_, outcome)| outcome).collect())
 }
 
-fn start_jobs(request: &Request) -> Vec<Awaited> {
-    let mut jobs = VecDeque::new();
-    let mut awaited = Vec::new();
-    for (scenario, is_short) in plan(request) {
-        let states = Arc::new(AtomicUsize::new(0));
-        let (sender, result) = mpsc::channel();
+/// Short walks go first, because they find most bugs within seconds.
+fn plan(request: &Request) -> Vec<Job> {
+    let scenarios = request.scenarios();
+    let is_harm = |name| name != REFINES && Invariant::named(name).is_some();
+    let has_search = scenarios.iter().any(|it| !it.is_sampled());
 
-        let searched = if is_short { short_walk(scenario) } else { scenario };
-        jobs.push_back(Job { scenario: searched, states: states.clone(), result: sender });
-        awaited.push(Awaited { scenario, is_short, states, result });
+    let job = |scenario: &Scenario, is_short| Job {
+        scenario: *scenario,
+        recorded_states: recorded_states(scenario).filter(|_| request.bug == Bug::None),
+        is_short,
+        so_far: Mutex::default(),
+    };
+
+    let mut jobs = Vec::new();
+    if has_search && request.property.is_none_or(is_harm) {
+        jobs.extend(scenarios.iter().filter(|it| it.is_sampled()).map(|walk| job(walk, true)));
+    }
+    jobs.extend(scenarios.iter().map(|scenario| job(scenario, false)));
+    jobs
+}
+
+impl Check<'_> {
+    /// Begins the jobs in their order, each when enough threads are free.
+    fn run_jobs<'s>(&'s self, scope: &'s Scope<'s, '_>) -> Result<Vec<Outcome>, &'static str> {
+        let (sender, results) = mpsc::channel();
+        let mut progress = Progress::new(self.jobs.len());
+        let mut outcomes = BTreeMap::new();
+        let mut free = self.request.threads;
+        let mut begun = 0;
+        let mut needed = self.jobs.len();
+
+        while let Some(awaited) = (0..needed).find(|position| !outcomes.contains_key(position)) {
+            if self.request.time_limit.is_some_and(|end| Instant::now() >= end) {
+                self.is_stopped.store(true, Ordering::Relaxed);
+            }
+
+            while begun < needed
+                && let Some(threads) = self.threads_for(begun, free)
+            {
+                let sender = sender.clone();
+                let search = AssertUnwindSafe(move || self.search(&self.jobs[begun], threads));
+                scope.spawn(move || drop(sender.send((begun, threads, catch_unwind(search)))));
+
+                free -= threads;
+                begun += 1;
+            }
+
+            let Ok((position, threads, result)) = results.recv_timeout(Duration::from_millis(50))
+            else {
+                progress.show(&self.jobs[awaited], awaited);
+                continue;
+            };
+            let outcome = result.map_err(|_| "The search has panicked, so it has no result.")?;
+
+            free += threads;
+            if outcome.run.is_some() {
+                needed = needed.min(position + 1);
+            }
+            outcomes.insert(position, outcome);
+        }
+        Ok(outcomes.into_values().take(needed).collect())
     }
 
-    let jobs = Arc::new(Mutex::new(jobs));
-    for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
-        let jobs = jobs.clone();
-        let request = request.clone();
-        thread::spawn(move || work(&jobs, &request));
+    /// `None` if the job must wait. Stateright cannot add threads to a running search, so a large
+    /// search waits for all of them.
+    fn threads_for(&self, position: usize, free: usize) -> Option<usize> {
+        let scenario = &self.jobs[position].scenario;
+        let is_large =
+            scenario.has_wider_bound() || LARGE.iter().any(|it| it.name == scenario.name);
+        let waiting = self.jobs.len() - position;
+
+        let threads = if scenario.is_sampled() {
+            1
+        } else if is_large {
+            self.request.threads
+        } else {
+            (free / waiting).max(1)
+        };
+        if threads <= free { Some(threads) } else { None }
     }
-    awaited
+
+    fn search(&self, job: &Job, threads: usize) -> Outcome {
+        let Request { bug, property: wanted, seed, .. } = *self.request;
+        let scenario = if job.is_short { short_walk(job.scenario) } else { job.scenario };
+
+        let progress = |stage, states| {
+            job.note(stage, states);
+
+            let is_stopped = self.is_stopped.load(Ordering::Relaxed);
+            if is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        let search = Search { wanted, seed, threads, progress: &progress, ..Search::default() };
+
+        let mut outcome = search.run(&model_for(scenario, bug, wanted));
+        outcome.scenario.steps = job.scenario.steps;
+        outcome
+    }
 }
 
 /// The first steps of this walk. They run without the monitor, so that harm which is near comes first.
@@ -84,56 +156,19 @@ fn short_walk(walk: Scenario) -> Scenario {
     Scenario { steps: walk.steps.min(SHORT_WALK), is_monitored: false, ..walk }
 }
 
-/// Each scenario, and whether it is a short walk. Short walks go first, because they find most bugs
-/// within seconds.
-fn plan(request: &Request) -> Vec<(Scenario, bool)> {
-    let scenarios = request.scenarios();
-    let wants_harm = request.property.is_none_or(|name| STAKES.iter().any(|it| it.0 == name));
-    let has_search = scenarios.iter().any(|it| !it.is_sampled());
-
-    let mut plan = Vec::new();
-    if has_search && wants_harm {
-        plan.extend(scenarios.iter().filter(|it| it.is_sampled()).map(|walk| (*walk, true)));
+impl Job {
+    /// The present stage, and its number of states.
+    pub(crate) fn so_far(&self) -> (Stage, usize) {
+        *self.so_far.lock().expect("no thread panics with this lock")
     }
-    plan.extend(scenarios.into_iter().map(|scenario| (scenario, false)));
-    plan
-}
 
-fn work(jobs: &Mutex<VecDeque<Job>>, request: &Request) {
-    loop {
-        let job = jobs.lock().expect("no thread panics with this lock").pop_front();
-        let Some(Job { scenario, states, result }) = job else { return };
+    /// Stateright counts from 0 after the breadth-first beginning, but the shown count never falls.
+    fn note(&self, stage: Stage, states: usize) {
+        let mut so_far = self.so_far.lock().expect("no thread panics with this lock");
+        let (earlier_stage, earlier_states) = *so_far;
 
-        let count = |so_far: usize| states.store(so_far, Ordering::Relaxed);
-        let model = model_for(scenario, request.bug, request.property);
-        let outcome = search(model, request.property, request.seed, &count);
-
-        // Nobody listens once an earlier search has found a run.
-        if result.send(outcome).is_err() {
-            return;
-        }
-    }
-}
-
-fn wait_for(
-    job: &Awaited,
-    time_limit: Option<Instant>,
-    progress: &mut Progress,
-) -> Result<Outcome, &'static str> {
-    progress.begin_next();
-    loop {
-        if time_limit.is_some_and(|end| Instant::now() >= end) {
-            interrupt();
-        }
-
-        match job.result.recv_timeout(Duration::from_millis(50)) {
-            Ok(outcome) => return Ok(outcome),
-            Err(RecvTimeoutError::Timeout) => {
-                progress.show(&job.scenario, job.states.load(Ordering::Relaxed));
-            }
-            Err(RecvTimeoutError::Disconnected) => {
-                return Err("The search has panicked, so it has no result.");
-            }
+        if stage != earlier_stage || states > earlier_states {
+            *so_far = (stage, states);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The results for programs. `model/actors.json` is this output, and its fields are promised.
 
 use quorate_actors::Bug;
-use quorate_actors::results::{Outcome, Report, steps};
+use quorate_actors::results::{Outcome, Report, no_harm_found, steps};
 use serde_json::{Map, Value, json};
 
 use crate::tables::word;
@@ -42,7 +42,9 @@ fn common_fields(outcome: &Outcome) -> Value {
     let Outcome { scenario, verdicts, run, .. } = outcome;
     let verdicts = verdicts.iter().map(|&(name, verdict)| (name.into(), word(verdict).into()));
     let run = run.as_ref().map(|run| {
-        json!({ "property": run.property, "steps": steps(scenario, run), "story": run.story })
+        let mut story = run.story.clone();
+        story.extend(no_harm_found(scenario, run).map(|sentence| format!(" {sentence}")));
+        json!({ "property": run.property, "steps": steps(scenario, run), "story": story })
     });
 
     json!({

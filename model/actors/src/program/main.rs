@@ -1,5 +1,6 @@
 //! The command line: checks the scenarios, or serves a run in Stateright's Explorer.
 
+mod deep;
 mod explorer;
 mod help;
 mod jobs;
@@ -81,13 +82,22 @@ fn report<'a>(outcomes: &'a [Outcome], request: &Request) -> Report<'a> {
 
 fn print(report: &Report, request: &Request) -> io::Result<()> {
     if request.json {
-        writeln!(stdout(), "{:#}", json::json(report))
-    } else if request.verbose {
-        let paragraphs = [report.findings(), tables::details(report), report.verdict()];
-        writeln!(stdout(), "{}", paragraphs.join("\n\n"))
-    } else {
-        writeln!(stdout(), "{report}")
+        let mut json = json::json(report);
+        if request.is_whole_deep_check() {
+            json["left_out"] = deep::left_out().map(|it| it.name).collect();
+        }
+        return writeln!(stdout(), "{json:#}");
     }
+
+    let mut paragraphs = vec![report.findings()];
+    if request.is_whole_deep_check() && report.run().is_none() {
+        paragraphs.push(deep::limits());
+    }
+    if request.verbose {
+        paragraphs.push(tables::details(report));
+    }
+    paragraphs.push(report.verdict());
+    writeln!(stdout(), "{}", paragraphs.join("\n\n"))
 }
 
 fn exit_code(report: &Report) -> ExitCode {

@@ -3,15 +3,16 @@
 use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
 
-use quorate_actors::Scenario;
-use quorate_actors::results::grouped;
+use quorate_actors::results::visited;
+use quorate_actors::search::Stage;
+
+use crate::jobs::Job;
 
 /// A terminal gets one line, which is overwritten and at last erased. A log gets a line now and then.
 pub(crate) struct Progress {
     is_terminal: bool,
     start: Instant,
     next_line: Duration,
-    begun: usize,
     searches: usize,
 }
 
@@ -19,29 +20,33 @@ impl Progress {
     pub(crate) fn new(searches: usize) -> Progress {
         let is_terminal = stderr().is_terminal();
         let next_line = if is_terminal { Duration::ZERO } else { Duration::from_secs(5) };
-        Progress { is_terminal, start: Instant::now(), next_line, begun: 0, searches }
+        Progress { is_terminal, start: Instant::now(), next_line, searches }
     }
 
-    pub(crate) fn begin_next(&mut self) {
-        self.begun += 1;
-    }
-
-    pub(crate) fn show(&mut self, scenario: &Scenario, count: usize) {
+    /// `position` is the job's place among all searches, from 0.
+    pub(crate) fn show(&mut self, job: &Job, position: usize) {
         let elapsed = self.start.elapsed();
         if elapsed < self.next_line {
             return;
         }
 
-        let verb = if scenario.is_sampled() { "Walking" } else { "Searching" };
-        let unit = if scenario.is_sampled() { "steps" } else { "states" };
-        let line = format!(
-            "{verb} {} ({} of {}): {} {unit}, {} s",
-            scenario.name,
-            self.begun,
-            self.searches,
-            grouped(count),
-            elapsed.as_secs()
-        );
+        let (stage, count) = job.so_far();
+        let verb = match stage {
+            Stage::First if job.scenario.is_sampled() => "Walking",
+            Stage::First => "Searching",
+            Stage::Repeat => "Finding the run again in",
+            Stage::Shorten => "Shortening the run of",
+            Stage::Harm => "Looking for harm in",
+        };
+
+        let mut done = visited(&job.scenario, count);
+        if let (Stage::First, Some(recorded)) = (stage, job.recorded_states) {
+            done += &format!(", {}% of the record", 100 * count / recorded);
+        }
+
+        let place = format!("{} of {}", position + 1, self.searches);
+        let line =
+            format!("{verb} {} ({place}): {done}, {} s", job.scenario.name, elapsed.as_secs());
 
         if self.is_terminal {
             eprint!("{line:79}\r");

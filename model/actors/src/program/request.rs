@@ -1,15 +1,15 @@
 //! Reads the command line.
 
 use std::ops::RangeInclusive;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_actors::results::{DEFAULT_SEED, grouped};
-use quorate_actors::{BUGS, Bug, REFINES, SCENARIOS, Scenario, WALKS};
+use quorate_actors::{BUGS, Bug, DEEP, REFINES, SCENARIOS, Scenario, WALKS};
 use quorate_spec::Term;
 
 use crate::help::{ALIASES, properties, unknown};
 
-#[derive(Clone)]
 pub(crate) struct Request {
     /// The scenarios that the user has named.
     named: Vec<Scenario>,
@@ -19,13 +19,15 @@ pub(crate) struct Request {
     pub(crate) property: Option<&'static str>,
     pub(crate) seed: u64,
     pub(crate) time_limit: Option<Instant>,
+    pub(crate) threads: usize,
+    pub(crate) deep: bool,
     pub(crate) explore: bool,
     pub(crate) json: bool,
     pub(crate) verbose: bool,
 }
 
 /// The bounds that replace those of each scenario.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Bounds {
     terms: Option<usize>,
     in_flight: Option<usize>,
@@ -45,6 +47,8 @@ impl Request {
             property: None,
             seed: DEFAULT_SEED,
             time_limit: None,
+            threads: thread::available_parallelism().map_or(1, usize::from),
+            deep: false,
             explore: false,
             json: false,
             verbose: false,
@@ -54,6 +58,7 @@ impl Request {
         while let Some(word) = words.next() {
             match word {
                 "explore" => request.explore = true,
+                "--deep" => request.deep = true,
                 "--json" => request.json = true,
                 "--no-refines" => request.bounds.skips_monitor = true,
                 "-v" | "--verbose" => request.verbose = true,
@@ -65,6 +70,9 @@ impl Request {
             }
         }
 
+        if request.deep {
+            request.deepen()?;
+        }
         request.check_combination()?;
         Ok(request)
     }
@@ -79,6 +87,7 @@ impl Request {
 
         let scenarios = match catches_the_bug {
             _ if !self.named.is_empty() => self.named.clone(),
+            _ if self.deep => DEEP.to_vec(),
             Some((_, name, _)) => Vec::from_iter(Scenario::named(name)),
             None => [&SCENARIOS[..], &WALKS].concat(),
         };
@@ -87,12 +96,34 @@ impl Request {
 
     /// The scenario that `explore` shows from its start. `remove` has all that the model is about.
     pub(crate) fn scenario_to_open(&self) -> Scenario {
-        let default = Scenario::named("remove").expect("the scenario exists");
+        let known = if self.deep { DEEP } else { &SCENARIOS };
+        let default = *known.iter().find(|it| it.name == "remove").expect("the scenario exists");
         self.bounds.applied_to(self.named.first().copied().unwrap_or(default))
     }
 
     pub(crate) fn address(&self) -> &str {
         self.address.as_deref().unwrap_or("127.0.0.1:3000")
+    }
+
+    /// Whether the check has all scenarios of `--deep`.
+    pub(crate) fn is_whole_deep_check(&self) -> bool {
+        self.deep && self.named.is_empty()
+    }
+
+    /// Replaces each named scenario by that scenario of `--deep`.
+    fn deepen(&mut self) -> Result<(), String> {
+        if self.bounds.in_flight.is_some() {
+            return Err("--deep has 2 messages in flight. Leave out --deep or --in-flight.".into());
+        }
+
+        for scenario in &mut self.named {
+            let name = scenario.name;
+            let Some(deep) = DEEP.iter().find(|it| it.name == name) else {
+                return Err(format!("--deep leaves out `{name}`. Use --in-flight 2 instead."));
+            };
+            *scenario = *deep;
+        }
+        Ok(())
     }
 
     fn add_name(&mut self, word: &str) -> Result<(), String> {
@@ -103,6 +134,8 @@ impl Request {
         let property = properties().into_iter().find(|property| *property == name);
 
         match (Scenario::named(name), bug, property) {
+            // The states of a second search would count twice.
+            (Some(_), ..) if self.named.iter().any(|it| it.name == name) => {}
             (Some(scenario), ..) => self.named.push(scenario),
             (_, Some(bug), _) if self.bug == Bug::None => self.bug = bug,
             (.., Some(_)) if self.property.is_none() => self.property = property,
@@ -117,6 +150,7 @@ impl Request {
             "--terms" => self.bounds.terms = Some(number(option, value, 1..=1_000_000)?),
             "--in-flight" => self.bounds.in_flight = Some(number(option, value, 1..=1_000)?),
             "--steps" => self.bounds.steps = Some(number(option, value, 1..=4_000_000_000)?),
+            "--threads" => self.threads = number(option, value, 1..=1_024)?,
             "--crashes" => self.bounds.crashes = Some(crashes(value)?),
             "--time-limit" => self.time_limit = Some(time_limit(value)?),
             "--seed" => {
@@ -124,7 +158,7 @@ impl Request {
                 self.seed = seed.ok_or("--seed needs a whole number, such as 7.")?;
             }
             "--address" => self.address = Some(value.ok_or("--address needs HOST:PORT.")?.into()),
-            "--json" | "--verbose" | "--no-refines" => {
+            "--deep" | "--json" | "--verbose" | "--no-refines" => {
                 return Err(format!("{option} takes no value."));
             }
             _ => return Err(unknown(option)),

@@ -18,13 +18,19 @@ pub(super) fn arguments(scenario: &Scenario, bug: Bug, seed: u64) -> String {
 }
 
 /// The command that looks for the harm of a step which the monitor has rejected in this scenario.
-pub(super) fn command_for_harm(scenario: &Scenario, bug: Bug, seed: u64) -> String {
+/// `is_searched` says that the scenario itself is known to have none.
+pub(super) fn command_for_harm(
+    scenario: &Scenario,
+    bug: Bug,
+    seed: u64,
+    is_searched: bool,
+) -> String {
     let is_default = SCENARIOS.iter().chain(&WALKS).any(|it| it.name == scenario.name);
     let is_unchanged = changed_bounds(scenario).is_empty() && seed == DEFAULT_SEED;
 
     // The harm often lies in another scenario than the first wrong step.
     let mut words = vec![PROGRAM.to_owned()];
-    if is_default && is_unchanged {
+    if is_searched || (is_default && is_unchanged) {
         words.extend(name_of(bug));
     } else {
         words.push(arguments(scenario, bug, seed));

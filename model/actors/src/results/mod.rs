@@ -1,4 +1,4 @@
-//! Runs the searches and presents their results. The model does not depend on this folder.
+//! Puts the results of the searches into words and pictures.
 
 mod bounds;
 mod change;
@@ -10,9 +10,6 @@ pub mod page;
 mod ranges;
 mod rejections;
 mod report;
-mod search;
-mod shorten;
-mod shortest;
 mod story;
 mod summary;
 mod text;
@@ -20,7 +17,8 @@ mod text;
 pub use diagram::diagram;
 pub use labels::describe;
 pub use news::news;
-pub use report::{DEFAULT_SEED, Report, steps};
-pub use search::{Outcome, Run, Verdict, interrupt, search};
+pub use report::{Report, no_harm_found, steps, visited};
 pub use story::{Steps, story};
 pub use text::{grouped, wrapped};
+
+pub use crate::search::{DEFAULT_SEED, Outcome, Run, Verdict, search};

@@ -41,11 +41,8 @@ fn most_crashes(scenario: &Scenario) -> u64 {
 
 /// One paragraph on the searches of these scenarios.
 pub(super) fn bounds_of_searches(scenarios: &[Scenario]) -> String {
-    let ranges = |bounds: &[Bound]| {
-        listed(&Vec::from_iter(bounds.iter().map(|bound| range(bound, scenarios))))
-    };
-    let sizes = ranges(&SIZES);
-    let events = ranges(&EVENTS);
+    let sizes = listed(&SIZES.map(|bound| range(&bound, scenarios)));
+    let events = listed(&EVENTS.map(|bound| most(&bound, scenarios)));
 
     let mut sentences = vec![match scenarios {
         [only] => format!(
@@ -57,7 +54,10 @@ pub(super) fn bounds_of_searches(scenarios: &[Scenario]) -> String {
             scenarios.len()
         ),
     }];
-    sentences.push(format!("It allows {events}."));
+    sentences.push(match scenarios {
+        [_] => format!("It allows {events}."),
+        _ => format!("Between them, the scenarios allow {events}."),
+    });
 
     if !scenarios.iter().any(|scenario| has_all_largest_bounds(scenario, scenarios)) {
         sentences.push("No scenario has all of the largest bounds.".to_owned());
@@ -71,17 +71,23 @@ pub(super) fn bounds_of_searches(scenarios: &[Scenario]) -> String {
 /// Such as "2 to 5 servers".
 fn range(bound: &Bound, scenarios: &[Scenario]) -> String {
     let least = scenarios.iter().map(bound.value).min().unwrap_or(0);
-    let most = largest(bound, scenarios);
 
+    match largest(bound, scenarios) - least {
+        0 => most(bound, scenarios),
+        1 => format!("{least} or {}", most(bound, scenarios)),
+        _ => format!("{least} to {}", most(bound, scenarios)),
+    }
+}
+
+/// Such as "5 servers".
+fn most(bound: &Bound, scenarios: &[Scenario]) -> String {
     let [singular, plural] = bound.nouns;
-    let noun = if most == 1 { singular } else { plural };
-    match most {
+
+    match largest(bound, scenarios) {
         0 => format!("no {singular}"),
-        ANY if least == ANY => format!("any number of {noun}"),
-        ANY => format!("from {least} to any number of {noun}"),
-        _ if least == most => format!("{most} {noun}"),
-        _ if least + 1 == most => format!("{least} or {most} {noun}"),
-        _ => format!("{least} to {most} {noun}"),
+        1 => format!("1 {singular}"),
+        ANY => format!("any number of {plural}"),
+        number => format!("{number} {plural}"),
     }
 }
 

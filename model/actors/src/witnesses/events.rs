@@ -4,47 +4,44 @@
 
 use quorate_spec::role::Leadership;
 use quorate_spec::{Body, Index, Kind, Role, Term};
-use stateright::Property;
 
-use super::{Delivery, deliveries, is_candidate, newest_voters};
+use super::{Delivery, Witness, deliveries, is_candidate, newest_voters};
 use crate::properties::{could_win, has_lease, lags, newest_commit, pairs, rivals, term};
 use crate::{Group, RaftModel, Server, State, servers_of};
 
 /// No verdict `holds` depends on these.
-pub(super) fn all() -> Vec<Property<RaftModel>> {
-    vec![
-        Property::sometimes("WinnersDisagree", winners_disagree),
-        Property::sometimes("LeaderInherits", leader_inherits),
-        Property::sometimes("LeaderChanged", leader_changed),
-        Property::sometimes("LeaderDeposed", leader_deposed),
-        Property::sometimes("ThirdTermLed", third_term_led),
-        Property::sometimes("CommandCommitted", command_committed),
-        Property::sometimes("RestartedVoter", restarted_voter),
-        Property::sometimes("LedAfterBlackout", led_after_blackout),
-        Property::sometimes("LeaseWhileJoint", lease_while_joint),
-        Property::sometimes("ElectedWhileJoint", elected_while_joint),
-        Property::sometimes("ChangeCompleted", change_completed),
-        Property::sometimes("VoteAwaitsDisk", vote_awaits_disk),
-        Property::sometimes("LeaderLostEntry", leader_lost_entry),
-        Property::sometimes("ReadConfirmed", read_confirmed),
-        Property::sometimes("LateVote", late_vote),
-        Property::sometimes("RepeatedVote", repeated_vote),
-        Property::sometimes("TiedVote", tied_vote),
-        Property::sometimes("LostVoterAsked", lost_voter_asked),
-        Property::sometimes("HandoverMeetsVote", handover_meets_vote),
-        Property::sometimes("HandoverGivenUp", handover_given_up),
-        Property::sometimes("ChangeAwaitsVoter", change_awaits_voter),
-        Property::sometimes("NewcomerVotes", newcomer_votes),
-        Property::sometimes("OldEntryOnQuorum", old_entry_on_quorum),
-        Property::sometimes("LeaderLostChange", leader_lost_change),
-        Property::sometimes("OnlyVoterWaits", only_voter_waits),
-        Property::sometimes("SnapshotMeetsVote", snapshot_meets_vote),
-        Property::sometimes("SnapshotHasChange", snapshot_has_change),
-        Property::sometimes("ChangeReloaded", change_reloaded),
-        Property::sometimes("SecondReadRound", second_read_round),
-        Property::sometimes("ReadAfterLease", read_after_lease),
-    ]
-}
+pub(super) const ALL: &[Witness] = &[
+    ("WinnersDisagree", winners_disagree),
+    ("LeaderInherits", leader_inherits),
+    ("LeaderChanged", leader_changed),
+    ("LeaderDeposed", leader_deposed),
+    ("ThirdTermLed", third_term_led),
+    ("CommandCommitted", command_committed),
+    ("RestartedVoter", restarted_voter),
+    ("LedAfterBlackout", led_after_blackout),
+    ("LeaseWhileJoint", lease_while_joint),
+    ("ElectedWhileJoint", elected_while_joint),
+    ("ChangeCompleted", change_completed),
+    ("VoteAwaitsDisk", vote_awaits_disk),
+    ("LeaderLostEntry", leader_lost_entry),
+    ("ReadConfirmed", read_confirmed),
+    ("LateVote", late_vote),
+    ("RepeatedVote", repeated_vote),
+    ("TiedVote", tied_vote),
+    ("LostVoterAsked", lost_voter_asked),
+    ("HandoverMeetsVote", handover_meets_vote),
+    ("HandoverGivenUp", handover_given_up),
+    ("ChangeAwaitsVoter", change_awaits_voter),
+    ("NewcomerVotes", newcomer_votes),
+    ("OldEntryOnQuorum", old_entry_on_quorum),
+    ("LeaderLostChange", leader_lost_change),
+    ("OnlyVoterWaits", only_voter_waits),
+    ("SnapshotMeetsVote", snapshot_meets_vote),
+    ("SnapshotHasChange", snapshot_has_change),
+    ("ChangeReloaded", change_reloaded),
+    ("SecondReadRound", second_read_round),
+    ("ReadAfterLease", read_after_lease),
+];
 
 /// Two servers with different voters could each win an election.
 fn winners_disagree(_: &RaftModel, state: &State) -> bool {

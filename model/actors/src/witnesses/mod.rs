@@ -1,18 +1,27 @@
 //! What some state must show. A *witness* is a harmless event for which the bounds must leave room.
 
 mod events;
-mod stakes;
+pub(crate) mod stakes;
 
 use quorate_spec::{Kind, Message, RoleName};
-use stateright::Property;
 
-use crate::{Group, Msg, RaftModel, Server, State};
-pub(crate) use stakes::FURTHER_STAKES;
-pub use stakes::STAKES;
+use crate::{Group, Msg, PROPERTIES, RaftModel, Server, State};
+
+/// A name, and whether a state shows that event.
+pub(crate) type Witness = (&'static str, fn(&RaftModel, &State) -> bool);
 
 /// The witnesses that put a property at stake, and then those of single scenarios.
-pub(crate) fn all() -> Vec<Property<RaftModel>> {
-    [stakes::all(), events::all()].concat()
+pub(crate) fn all() -> Vec<Witness> {
+    let of_properties = PROPERTIES.iter().flat_map(|property| property.witnesses);
+
+    // Several properties may share a witness.
+    let mut all: Vec<Witness> = Vec::new();
+    for (name, condition) in of_properties.chain(events::ALL) {
+        if all.iter().all(|(known, _)| known != name) {
+            all.push((name, *condition));
+        }
+    }
+    all
 }
 
 /// A message of the protocol that is in flight.

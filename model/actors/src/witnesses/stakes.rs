@@ -1,7 +1,6 @@
 //! The witnesses that put a property at stake. A property `holds` only where one of them occurs.
 
 use quorate_spec::{AppendOutcome, Body, Kind, RoleName, Term};
-use stateright::Property;
 
 use super::{Delivery, deliveries, is_candidate, newest_voters};
 use crate::properties::{
@@ -9,48 +8,15 @@ use crate::properties::{
 };
 use crate::{Group, RaftModel, Server, State, servers_of};
 
-/// Each property about harm, and the witness that shows it at stake. Without the witness, it holds
-/// trivially. Refines needs none, because the monitor judges every step.
-pub const STAKES: [(&str, &str); 8] = [
-    ("ElectionSafety", "RivalInLeadersTerm"),
-    ("QuorumIntersection", "MajoritiesCouldMiss"),
-    ("LeaseExclusive", "RivalDuringLease"),
-    ("NonDisruption", "RivalOfHeardLeader"),
-    ("NoStaleRead", "LeaderLags"),
-    ("CommitSurvives", "RivalLacksCommit"),
-    ("StateMachineSafety", "LogsConflict"),
-    ("NoFatalError", "LogsConflict"),
-];
-
-/// Further witnesses that show a property at stake. A snapshot or a slow disk can lose an entry
-/// without any election.
-pub(crate) const FURTHER_STAKES: [(&str, &str); 2] =
-    [("CommitSurvives", "SnapshotOvertaken"), ("CommitSurvives", "RefusalAheadOfDisk")];
-
-/// The witnesses of both lists.
-pub(super) fn all() -> Vec<Property<RaftModel>> {
-    vec![
-        Property::sometimes("RivalInLeadersTerm", rival_in_leaders_term),
-        Property::sometimes("MajoritiesCouldMiss", majorities_could_miss),
-        Property::sometimes("RivalDuringLease", rival_during_lease),
-        Property::sometimes("RivalOfHeardLeader", rival_of_heard_leader),
-        Property::sometimes("LeaderLags", leader_lags),
-        Property::sometimes("RivalLacksCommit", rival_lacks_commit),
-        Property::sometimes("LogsConflict", logs_conflict),
-        Property::sometimes("SnapshotOvertaken", snapshot_overtaken),
-        Property::sometimes("RefusalAheadOfDisk", refusal_ahead_of_disk),
-    ]
-}
-
 /// A server is a candidate for a term that another has led.
-fn rival_in_leaders_term(_: &RaftModel, state: &State) -> bool {
+pub(crate) fn rival_in_leaders_term(_: &RaftModel, state: &State) -> bool {
     rivals(state)
         .any(|(leader, rival)| is_candidate(rival) && leader.past.led.contains(&term(rival)))
 }
 
 /// Two servers could each win an election, and their newest voters have majorities that share no
 /// server. So only joint consensus makes their quorums overlap.
-fn majorities_could_miss(_: &RaftModel, state: &State) -> bool {
+pub(crate) fn majorities_could_miss(_: &RaftModel, state: &State) -> bool {
     rivals(state).any(|(a, b)| {
         a.quorums.differ(&b.quorums)
             && newest_voters(a).has_majority_apart_from(newest_voters(b))
@@ -59,12 +25,12 @@ fn majorities_could_miss(_: &RaftModel, state: &State) -> bool {
     })
 }
 
-fn rival_during_lease(model: &RaftModel, state: &State) -> bool {
+pub(crate) fn rival_during_lease(model: &RaftModel, state: &State) -> bool {
     rivals(state).any(|(leader, rival)| has_lease(leader) && threatens(model, rival, leader))
 }
 
 /// A leader that is a quorum alone needs no follower to hear it, so it does not count.
-fn rival_of_heard_leader(model: &RaftModel, state: &State) -> bool {
+pub(crate) fn rival_of_heard_leader(model: &RaftModel, state: &State) -> bool {
     rivals(state).any(|(leader, rival)| {
         threatens(model, rival, leader)
             && is_heard(state, leader, term(leader))
@@ -73,20 +39,20 @@ fn rival_of_heard_leader(model: &RaftModel, state: &State) -> bool {
 }
 
 /// A leader that may get a read does not know of a committed entry.
-fn leader_lags(model: &RaftModel, state: &State) -> bool {
+pub(crate) fn leader_lags(model: &RaftModel, state: &State) -> bool {
     let has_reads = model.cfg.params.lease.is_some() || model.cfg.reads != Some(0);
     has_reads && pairs(state).any(|(leader, other)| leader.node.is_leader() && lags(leader, other))
 }
 
 /// A server whose disk lacks a committed entry campaigns for a later term than that entry's.
-fn rival_lacks_commit(model: &RaftModel, state: &State) -> bool {
+pub(crate) fn rival_lacks_commit(model: &RaftModel, state: &State) -> bool {
     let Some(newest) = newest_commit(state) else { return false };
     servers_of(state)
         .any(|rival| campaigns_beyond(model, rival, newest.term) && !rival.disk.log.covers(newest))
 }
 
 /// A server's last entry differs from one that another has committed at that index.
-fn logs_conflict(_: &RaftModel, state: &State) -> bool {
+pub(crate) fn logs_conflict(_: &RaftModel, state: &State) -> bool {
     rivals(state).any(|(a, b)| {
         let last = b.node.log().last();
         a.past.committed.iter().any(|entry| entry.index == last.index && *entry != last)
@@ -94,7 +60,7 @@ fn logs_conflict(_: &RaftModel, state: &State) -> bool {
 }
 
 /// A snapshot is on its way to a server that has a later committed entry, and must keep that entry.
-fn snapshot_overtaken(_: &RaftModel, state: &State) -> bool {
+pub(crate) fn snapshot_overtaken(_: &RaftModel, state: &State) -> bool {
     deliveries(state, Kind::InstallSnapshot).any(|Delivery { message, receiver, .. }| {
         let Body::InstallSnapshot { snapshot } = &message.body else { return false };
         newest_commit(state).is_some_and(|it| it > snapshot.last && receiver.disk.log.covers(it))
@@ -102,7 +68,7 @@ fn snapshot_overtaken(_: &RaftModel, state: &State) -> bool {
 }
 
 /// A follower's refusal names an entry that its disk lacks. The leader must not count that entry.
-fn refusal_ahead_of_disk(_: &RaftModel, state: &State) -> bool {
+pub(crate) fn refusal_ahead_of_disk(_: &RaftModel, state: &State) -> bool {
     deliveries(state, Kind::AppendConflict).any(|Delivery { sender, message, .. }| {
         let Body::AppendEntriesReply(AppendOutcome::Conflict { hint, .. }) = message.body else {
             return false;

@@ -47,7 +47,7 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
         verdict += &format!("<br>{text}");
     }
     if broken == Some(REFINES) {
-        let command = command_for_harm(&page.scenario, page.bug, DEFAULT_SEED);
+        let command = command_for_harm(&page.scenario, page.bug, DEFAULT_SEED, false);
         verdict += &format!("<br>To look for harm, run <code>{command}</code>");
     }
 

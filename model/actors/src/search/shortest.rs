@@ -16,12 +16,19 @@ struct Step {
     before: Option<usize>,
 }
 
+/// Why the search has ended.
+pub(super) enum End {
+    Run(Vec<Action>),
+    AllStates,
+    Limit,
+}
+
 /// A shortest run to the goal, unless that lies behind more than `most_states`.
 pub(super) fn shortest(
     model: &RaftModel,
     most_states: usize,
     is_goal: &mut dyn FnMut(&State) -> bool,
-) -> Option<Vec<Action>> {
+) -> End {
     let representative = symmetry(&model.cfg);
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
 
@@ -32,10 +39,10 @@ pub(super) fn shortest(
 
     while let Some((state, last_step)) = queue.pop_front() {
         if is_goal(&state) {
-            return Some(actions_up_to(&steps, last_step));
+            return End::Run(actions_up_to(&steps, last_step));
         }
         if seen.len() > most_states {
-            return None;
+            return End::Limit;
         }
 
         for (action, next) in model.next_steps(&state) {
@@ -46,7 +53,7 @@ pub(super) fn shortest(
             }
         }
     }
-    None
+    End::AllStates
 }
 
 fn actions_up_to(steps: &[Step], last: Option<usize>) -> Vec<Action> {

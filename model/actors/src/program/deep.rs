@@ -1,0 +1,37 @@
+//! What `--deep` leaves out, and how many states its searches had when they were recorded.
+
+use std::num::NonZeroUsize;
+
+use quorate_actors::results::wrapped;
+use quorate_actors::{DEEP, SCENARIOS, Scenario};
+use serde_json::Value;
+
+/// The default scenarios that `--deep` does not search.
+pub(crate) fn left_out() -> impl Iterator<Item = Scenario> {
+    SCENARIOS.into_iter().filter(|usual| DEEP.iter().all(|deep| deep.name != usual.name))
+}
+
+/// One paragraph that names those scenarios.
+pub(crate) fn limits() -> String {
+    let names = |in_flight: usize| {
+        let scenarios = left_out().filter(|it| it.in_flight == in_flight);
+        Vec::from_iter(scenarios.map(|it| format!("`{}`", it.name))).join(", ")
+    };
+
+    let text = format!(
+        "--deep leaves out these scenarios for their size: {}. It also leaves out those that have 2 \
+         messages in flight by default: {}.",
+        names(1),
+        names(2)
+    );
+    wrapped(&text, "")
+}
+
+/// The count of a search with exactly these bounds. Only the progress line reads it.
+pub(crate) fn recorded_states(scenario: &Scenario) -> Option<NonZeroUsize> {
+    let record: Value = serde_json::from_str(include_str!("../../../actors-deep.json")).ok()?;
+    let bounds = scenario.to_string();
+
+    let search = record["scenarios"].as_array()?.iter().find(|it| it["bounds"] == bounds)?;
+    NonZeroUsize::new(search["states"].as_u64()? as usize)
+}

@@ -1,0 +1,185 @@
+//! Turns the findings of a search into a verdict on each property and witness.
+
+use std::collections::BTreeSet;
+
+use quorate_spec::Term;
+use stateright::{Model, Path, Property};
+
+use super::{SearchForHarm, decides, is_safety};
+use crate::results::story;
+use crate::{Action, Invariant, PROPERTIES, REFINES, RaftModel, Scenario, State, with_monitor};
+
+/// What a search has found.
+pub struct Outcome {
+    /// What was searched.
+    pub scenario: Scenario,
+    /// The number of different states, or of the steps of all walks.
+    pub states: usize,
+    /// The number of walks.
+    pub walks: usize,
+    /// The highest term that the walks have reached.
+    pub highest_term: Term,
+    /// Each property and witness with its verdict.
+    pub verdicts: Vec<(&'static str, Verdict)>,
+    /// The run that ended the search.
+    pub run: Option<Run>,
+    /// Whether a limit ended the search before it had a run.
+    pub is_interrupted: bool,
+}
+
+/// What a search says about a property or a witness.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Verdict {
+    /// The property is true in every state, and was at stake in some.
+    Holds,
+    /// The property is true in every state of the walks, and was at stake in some.
+    Sampled,
+    /// The property is true in every visited state. It has no witness that could show it at stake.
+    Unwitnessed,
+    /// The property was never at stake.
+    Vacuous,
+    /// The property is false in some state.
+    Violated,
+    /// Some state shows the witness.
+    Seen,
+    /// No state shows the witness.
+    NotSeen,
+    /// The search stopped early.
+    Unknown,
+    /// The search left the property out, such as Refines without the monitor.
+    Unchecked,
+}
+
+/// A counterexample, or the example of a witness.
+pub struct Run {
+    /// The property or witness.
+    pub property: &'static str,
+    /// "violates" or "reaches".
+    pub verb: &'static str,
+    /// The steps.
+    pub path: Path<State, Action>,
+    /// Who breaks the property, and how.
+    pub story: String,
+    /// After a failure of Refines: how far a second search has looked for harm in vain.
+    pub search_for_harm: Option<SearchForHarm>,
+}
+
+impl Run {
+    /// Otherwise the run is the example of a witness.
+    pub fn is_counterexample(&self) -> bool {
+        self.verb == "violates"
+    }
+
+    /// Replays these actions through the monitor. The run is about the first goal that its last state decides.
+    pub(super) fn of<'a>(
+        model: &RaftModel,
+        goals: impl IntoIterator<Item = &'a Property<RaftModel>>,
+        actions: &[Action],
+    ) -> Run {
+        let path = Path::from_actions(&with_monitor(model), model.init_states().remove(0), actions);
+        let path = path.expect("the model has taken these steps");
+
+        let goal = goals.into_iter().find(|goal| decides(goal, model, path.last_state()));
+        let goal = goal.expect("the run ends at a goal");
+
+        let story = story(goal.name, &path.clone().into_vec());
+        let verb = if is_safety(goal) { "violates" } else { "reaches" };
+        Run { property: goal.name, verb, path, story, search_for_harm: None }
+    }
+}
+
+impl Outcome {
+    /// Whether the search has visited every state, or the walks have taken all their steps.
+    pub fn is_complete(&self) -> bool {
+        self.run.is_none() && !self.is_interrupted
+    }
+
+    /// Whether this property or witness has this verdict.
+    pub fn says(&self, name: &str, verdict: Verdict) -> bool {
+        self.verdicts.contains(&(name, verdict))
+    }
+}
+
+/// What some states have shown.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// The broken properties, and the witnesses that were seen.
+    pub(super) decided: BTreeSet<&'static str>,
+    pub(super) states: usize,
+    pub(super) run: Option<Run>,
+    /// Whether these are all states of the scenario, or all steps of its walks.
+    pub(super) is_complete: bool,
+}
+
+impl Findings {
+    /// Adds what another search of the same scenario has decided.
+    pub(super) fn include(&mut self, other: &Findings) {
+        self.decided.extend(&other.decided);
+        self.states = self.states.max(other.states);
+    }
+
+    pub(super) fn judge(mut self, model: &RaftModel) -> Outcome {
+        let (properties, witnesses): (Vec<_>, Vec<_>) =
+            model.properties.iter().partition(|it| is_safety(it));
+
+        // Beside a counterexample, only its own violations are named. The reader could not see the others.
+        if let Some(run) = self.run.as_ref().filter(|run| run.is_counterexample()) {
+            let states = run.path.clone().into_states();
+            for property in &properties {
+                self.decided.remove(property.name);
+                if states.iter().any(|state| decides(property, model, state)) {
+                    self.decided.insert(property.name);
+                }
+            }
+        }
+
+        let mut verdicts = Vec::new();
+        verdicts.extend(properties.iter().map(|it| (it.name, self.on_property(it.name, model))));
+        for (position, Invariant { name, .. }) in PROPERTIES.iter().enumerate() {
+            if properties.iter().all(|it| it.name != *name) {
+                verdicts.insert(position, (*name, Verdict::Unchecked));
+            }
+        }
+        verdicts.extend(witnesses.iter().map(|it| (it.name, self.on_witness(it.name))));
+
+        Outcome {
+            scenario: model.cfg.scenario,
+            states: self.states,
+            walks: 0,
+            highest_term: Term(0),
+            verdicts,
+            is_interrupted: self.run.is_none() && !self.is_complete,
+            run: self.run,
+        }
+    }
+
+    fn on_property(&self, name: &str, model: &RaftModel) -> Verdict {
+        let witnesses = Invariant::named(name).map_or(&[][..], |it| it.witnesses);
+
+        // Refines needs no witness, because the monitor judges every step.
+        let was_at_stake =
+            name == REFINES || witnesses.iter().any(|(witness, _)| self.decided.contains(witness));
+
+        if self.decided.contains(name) {
+            Verdict::Violated
+        } else if !self.is_complete {
+            Verdict::Unknown
+        } else if was_at_stake {
+            if model.cfg.is_sampled() { Verdict::Sampled } else { Verdict::Holds }
+        } else if witnesses.is_empty() {
+            Verdict::Unwitnessed
+        } else {
+            Verdict::Vacuous
+        }
+    }
+
+    fn on_witness(&self, name: &str) -> Verdict {
+        if self.decided.contains(name) {
+            Verdict::Seen
+        } else if self.is_complete {
+            Verdict::NotSeen
+        } else {
+            Verdict::Unknown
+        }
+    }
+}

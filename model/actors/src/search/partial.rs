@@ -1,0 +1,83 @@
+//! Judges only some states of a scenario: those of random walks, or those near the first state.
+
+use quorate_spec::Term;
+use stateright::Property;
+
+use super::outcome::{Findings, Outcome, Run};
+use super::shorten::shorten;
+use super::shortest::{End, shortest};
+use super::{Search, Sightings, Stage, decides};
+use crate::walk::sample;
+use crate::{RaftModel, State, servers_of};
+
+impl Search<'_> {
+    /// Looks for a shortest run to a goal, within so many states.
+    pub(super) fn breadth_first(&self, model: &RaftModel, most: usize, stage: Stage) -> Findings {
+        let mut visits = Visits::new(self, model, stage);
+
+        match shortest(model, most, &mut |state| visits.ends_at(state)) {
+            End::Run(actions) => {
+                let run = visits.reached_goal().map(|goal| Run::of(model, [goal], &actions));
+                Findings { run, ..visits.findings() }
+            }
+            End::AllStates => Findings { is_complete: true, ..visits.findings() },
+            End::Limit => visits.findings(),
+        }
+    }
+
+    pub(super) fn walk(&self, model: &RaftModel, stage: Stage) -> Outcome {
+        let mut visits = Visits::new(self, model, stage);
+        let mut highest_term = Term(0);
+
+        let sample = sample(model, self.seed, &mut |state| {
+            highest_term =
+                servers_of(state).map(|s| s.node.current_term()).fold(highest_term, Term::max);
+            visits.ends_at(state)
+        });
+
+        let is_complete = sample.run.is_none();
+        let run = visits.reached_goal().zip(sample.run).map(|(goal, actions)| {
+            let actions = shorten(model, actions, &|state| decides(goal, model, state));
+            Run::of(model, [goal], &actions)
+        });
+
+        let findings = Findings { run, is_complete, ..visits.findings() };
+        Outcome { states: sample.steps, walks: sample.walks, highest_term, ..findings.judge(model) }
+    }
+}
+
+/// Counts and judges the visited states.
+struct Visits<'a> {
+    search: &'a Search<'a>,
+    model: &'a RaftModel,
+    stage: Stage,
+    sightings: Sightings,
+    states: usize,
+}
+
+impl<'a> Visits<'a> {
+    fn new(search: &'a Search<'a>, model: &'a RaftModel, stage: Stage) -> Self {
+        // After a failure, only the run matters.
+        let mut properties = model.properties.clone();
+        properties.retain(|it| stage == Stage::First || search.is_goal(it));
+
+        Visits { search, model, stage, sightings: Sightings::of(properties), states: 0 }
+    }
+
+    /// Notes what this state decides. A goal ends the search, and so does the time limit.
+    fn ends_at(&mut self, state: &State) -> bool {
+        self.states += 1;
+
+        let reaches_goal = self.sightings.note(self.model, state) && self.reached_goal().is_some();
+        reaches_goal || self.search.is_stopped(self.stage, self.states)
+    }
+
+    fn reached_goal(&self) -> Option<&Property<RaftModel>> {
+        self.sightings.decided().find(|it| self.search.is_goal(it))
+    }
+
+    fn findings(&self) -> Findings {
+        let decided = self.sightings.decided().map(|it| it.name).collect();
+        Findings { decided, states: self.states, ..Findings::default() }
+    }
+}

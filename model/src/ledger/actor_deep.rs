@@ -1,0 +1,67 @@
+//! What `quorate-actors --deep` has found. `.ci/long actor-deep` compares `model/actors-deep.json` with it.
+
+use quorate_testbed::server::narrate::{grouped, joined};
+use serde::Deserialize;
+
+use super::ActorResults;
+use super::actor_model::Scenario;
+use super::results::SPECIFICATION;
+
+/// The record of the searches with two messages in flight.
+#[derive(Deserialize)]
+pub struct DeepActorResults {
+    /// The hash of the specification that was searched.
+    specification: String,
+    scenarios: Vec<DeepSearch>,
+}
+
+/// The actor model has no hash. Instead, a change of that model shows in the default search.
+#[derive(Deserialize)]
+struct DeepSearch {
+    #[serde(flatten)]
+    result: Scenario,
+    default_bounds: String,
+    default_states: u64,
+}
+
+impl DeepActorResults {
+    /// The record as it was when this program was built.
+    #[must_use]
+    pub fn built_in() -> DeepActorResults {
+        serde_json::from_str(include_str!("../../actors-deep.json")).expect("a test reads the file")
+    }
+
+    /// Whether the specification or a default search has changed since the record was made.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        let defaults = ActorResults::built_in().scenarios;
+        let is_unchanged = |deep: &DeepSearch| {
+            defaults
+                .iter()
+                .any(|it| it.bounds == deep.default_bounds && it.states == deep.default_states)
+        };
+
+        self.specification != SPECIFICATION || !self.scenarios.iter().all(is_unchanged)
+    }
+
+    /// Where this property holds.
+    #[must_use]
+    pub fn sentences(&self, property: &str) -> String {
+        let results = self.scenarios.iter().map(|deep| &deep.result);
+        let holds = |it: &&Scenario| it.properties.get(property).is_some_and(|it| it == "holds");
+        let holding = Vec::from_iter(results.filter(holds));
+
+        let names = joined(holding.iter().map(|it| format!("`{}`", it.name)), ", ");
+        let states = grouped(holding.iter().map(|it| it.states).sum());
+
+        if holding.is_empty() {
+            "No recorded search puts it at stake.".to_owned()
+        } else if self.is_outdated() {
+            format!(
+                "**The record is outdated.** With earlier code, it held in {names}: {states} states."
+            )
+        } else {
+            format!("It holds in {names}: {states} states.")
+        }
+    }
+}
