@@ -8,6 +8,7 @@ pub fn guard_sentence(guard: &str) -> Option<&'static str> {
     SENTENCES.iter().find(|(name, _)| *name == guard).map(|(_, sentence)| *sentence)
 }
 
+/// Several checks can share a name. Its sentence must then cover each of them.
 const SENTENCES: &[(Broken, &str)] = &[
     ("Drift", "A lease ends no later than any promise behind it, for all clocks within the bound."),
     ("acknowledged", "A follower acknowledges only what the leader's request has confirmed."),
@@ -22,25 +23,34 @@ const SENTENCES: &[(Broken, &str)] = &[
     ),
     ("commit on disk", "After a restart, only the entries in the snapshot count as committed."),
     ("committed entries stay", "A server never replaces an entry that it knows to be committed."),
-    ("confirms", "An answer confirms only the request that it answers, in that request's term."),
+    (
+        "confirms",
+        "An answer confirms only the request that it answers: that request's term, and no later round or time.",
+    ),
     ("confirms_round", "A leader answers a read only after a quorum has confirmed it."),
     (
         "conflicts",
-        "A follower stores a leader's entries and snapshots exactly as they were sent, and truncates only where they contradict its log. Only a leader creates entries.",
+        "A follower stores a leader's entries and snapshots exactly as they were sent, and truncates only where they contradict its log. Only a leader creates entries, and it begins its term with one. Compaction drops only the entries that the snapshot covers.",
     ),
     ("counts_answer", "A leader counts only what a follower has acknowledged in this term."),
-    ("counts_pre_vote", "A pre-vote counts only in the term and the round that asked for it."),
+    (
+        "counts_pre_vote",
+        "A pre-vote counts only if it was granted, and only in the term and the round that asked for it. The request and the grant both name that term and round.",
+    ),
     ("counts_vote", "A candidate counts only votes that it has received in this term."),
     ("enter_joint", "Each quorum of a new configuration overlaps each quorum of the previous one."),
     ("entries of its term", "A leader creates only entries of its own term."),
     ("follower_commit", "A follower commits only what its leader has committed and confirmed."),
     ("follows_configuration", "A leader appends a configuration only after the last is committed."),
-    ("hard_state_to_write", "A step writes every change of the term, the vote and the log."),
+    (
+        "hard_state_to_write",
+        "A step writes every change of the term, the vote and the log. Its write gives the disk the term and the vote that are in memory.",
+    ),
     ("has_committed_in_term", "A leader commits an entry of its term before it changes members."),
     ("is_addressed", "A server ignores messages for another server."),
     (
         "is_quorum",
-        "An election and a commit each need a majority of the voters, and of both halves if they are joint. A server counts itself only where it is a voter, and only for what its disk has.",
+        "An election and a commit each need a majority of the voters, and of both halves if they are joint. Only replies of the current term count. A server counts itself only where it is a voter, and only for what its disk has.",
     ),
     (
         "leader",
@@ -49,11 +59,14 @@ const SENTENCES: &[(Broken, &str)] = &[
     ("leader_may_vote", "A leader grants no pre-vote, not even to itself."),
     (
         "leads_after_restart",
-        "A server restarts as a follower, and leads only after a campaign that no restart has interrupted.",
+        "Only a candidate whose vote is still for itself becomes leader, and a restart ends every campaign and leadership.",
     ),
     ("lease_end", "A lease ends at most its length after a request that a quorum has answered."),
     ("lease_start", "A request carries no later time than the time at which it was made."),
-    ("lease_survives", "A leader that has sent a TimeoutNow has no lease again in its term."),
+    (
+        "lease_survives",
+        "A leader that has sent a TimeoutNow remembers that, and has no lease again in its term.",
+    ),
     ("lease_until", "Only a leader of the current term has a lease, and only if leases are on."),
     (
         "log on disk",
@@ -70,7 +83,10 @@ const SENTENCES: &[(Broken, &str)] = &[
     ),
     ("may_compact", "A snapshot covers only committed entries."),
     ("obeys_timeout_now", "A TimeoutNow begins only the term right after its sender's term."),
-    ("prev_matches", "A follower accepts entries only if it has the entry before them."),
+    (
+        "prev_matches",
+        "A follower stores, acknowledges or commits on a request only if it has the entry before the request's entries.",
+    ),
     (
         "promise_on_contact",
         "A server that answers a leader promises not to vote for a whole election timeout.",
@@ -84,11 +100,20 @@ const SENTENCES: &[(Broken, &str)] = &[
     ),
     ("promise_permits_pre_vote", "A server grants a pre-vote only after its promise has ended."),
     ("promise_permits_vote", "A server votes only after its promise has ended, or in a handover."),
-    ("reached_by_quorum", "A lease needs the answers of a quorum."),
-    ("read_index", "A read covers the commit index and the first entry of the leader's term."),
+    ("reached_by_quorum", "A lease needs recent answers of a quorum."),
+    (
+        "read_index",
+        "A read covers the commit index and the first entry of the leader's term, so a lease waits for that entry's commit. A waiting read keeps its index.",
+    ),
     ("role", "A server becomes a candidate only by campaigning, and a leader only by an election."),
-    ("round_of_read", "Only requests that leave after a read has arrived can confirm that read."),
-    ("takes_entries_of", "A server accepts entries only from the leader of its current term."),
+    (
+        "round_of_read",
+        "Only requests that leave after a read has arrived can confirm that read. So a read joins no round that has left, and a leader records each round that it sends.",
+    ),
+    (
+        "takes_entries_of",
+        "A server stores, acknowledges or commits on a request only if that request is of its current term.",
+    ),
     (
         "tally_pre_votes",
         "A server begins a term only with the pre-votes of a quorum, or in a handover.",
@@ -98,12 +123,21 @@ const SENTENCES: &[(Broken, &str)] = &[
         "term on disk",
         "The disk has the term before a message of that term leaves. A server restarts with the term and the vote on its disk.",
     ),
-    ("the candidate's log", "A candidate asks for votes with the log that its disk has."),
+    (
+        "the candidate's log",
+        "A candidate asks for votes with the last entry of its log, once its disk has that log.",
+    ),
     ("the leader's commit", "A leader announces no more than it has committed."),
     ("the leader's log", "A leader sends only entries of its own log."),
     ("the leader's snapshot", "A leader sends only a snapshot of its own committed entries."),
-    ("vote", "A vote changes only when the server votes, or enters a later term."),
+    (
+        "vote",
+        "Within a term, a vote changes only when the server grants a request. A later term clears the vote.",
+    ),
     ("vote on disk", "The disk has a vote before that vote leaves."),
-    ("vote_is_free", "A server votes for at most one candidate in a term."),
+    (
+        "vote_is_free",
+        "A server records each vote that it grants, and votes for at most one candidate in a term.",
+    ),
     ("votes_for_term", "A server votes only in its current term."),
 ];
