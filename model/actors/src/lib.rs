@@ -9,6 +9,7 @@ mod bounds;
 mod bugs;
 mod cache;
 mod forget;
+mod journal;
 mod monitor;
 mod past;
 mod properties;
@@ -85,8 +86,8 @@ where
     model
 }
 
-/// The same steps and properties, but the monitor marks each step that it rejects. Runs are shown
-/// in this model, even if their search had no monitor.
+/// The same steps and properties, but the monitor marks each step that it rejects, and each server
+/// keeps a journal. Runs are shown in this model, even if their search had no monitor.
 pub fn with_monitor(model: &RaftModel) -> RaftModel {
     let mut monitored = model.clone();
     monitored.actors = model.actors.iter().map(RaftActor::with_monitor).collect();

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use quorate_spec::monitor::{BrokenStep, Monitor};
 use quorate_spec::property::ClaimSet;
 use quorate_spec::property::refines::Broken;
-use quorate_spec::{Durable, Duration, Protocol, Rules};
+use quorate_spec::{Durable, Protocol, Rules};
 
 use crate::Server;
 
@@ -19,8 +19,6 @@ pub(crate) struct Rejection {
     pub(crate) claims: ClaimSet,
     /// The proof's first guard that the step breaks, if it breaks one.
     pub(crate) guard: Option<Broken>,
-    /// How long the settings let a lease last, for the explanation.
-    pub(crate) lease: Option<Duration>,
 }
 
 impl Server {
@@ -53,8 +51,6 @@ pub(crate) fn rejection<T>(ask: impl FnOnce() -> Result<T, Box<BrokenStep>>) -> 
         return Some(Rejection::default());
     };
 
-    let step = verdict.err()?;
-    let finding = step.finding();
-    let lease = step.params().lease.map(|lease| lease.duration);
-    Some(Rejection { claims: finding.claims, guard: finding.guard, lease })
+    let finding = verdict.err()?.finding();
+    Some(Rejection { claims: finding.claims, guard: finding.guard })
 }

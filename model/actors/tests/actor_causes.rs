@@ -1,7 +1,11 @@
 //! A printed run shows its cause, also if that is a disk, a learner or a read.
 
-use quorate_actors::results::{describe, diagram, news, story};
-use quorate_actors::{Action, RaftModel, Scenario, State, Timer, model_of};
+use quorate_actors::results::{describe, diagram, line, news, story};
+use quorate_actors::{
+    Action, Bug, RaftModel, Scenario, State, Timer, model, model_of, with_monitor,
+};
+use quorate_spec::property::Claim;
+use quorate_spec::property::entry::guard_sentence;
 use quorate_spec::rules::{Pledge, Unwritten};
 use quorate_spec::{
     Configuration, Duration, EntryId, HardState, Index, Instant, NodeId, Protocol, Refusal, Rules,
@@ -32,6 +36,8 @@ break_rules! {
     vote_is_free(vote: Option<NodeId>, candidate: NodeId) -> Permit = Ok(());
     vote_while_pre_candidate(vote: Option<NodeId>) -> Option<NodeId> = None;
     is_election_quorum(members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool =
+        members.all_voters().any(has);
+    is_commit_quorum(members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool =
         members.all_voters().any(has);
     hard_state_to_write(before: HardState, after: HardState) -> Option<HardState> =
         Sound.hard_state_to_write(before, after).map(|it| HardState { voted_for: None, ..it });
@@ -80,6 +86,7 @@ impl Run {
     fn start(scenario: &str, broken: &'static str) -> Run {
         let scenario = Scenario::named(scenario).expect("the scenario exists");
         let model = model_of(scenario, Protocol { rules: Broken(broken), params: scenario.params });
+        let model = with_monitor(&model);
         let first = model.init_states().remove(0);
         Run { model, steps: vec![(first, None)], lines: Vec::new() }
     }
@@ -105,10 +112,7 @@ impl Run {
             return false;
         };
 
-        let mut line = describe(&action);
-        for item in news(&self.model.cfg, before, &after) {
-            line += &format!(", and {item}");
-        }
+        let line = line(&describe(&action), &news(&self.model.cfg, before, &after));
         *following = Some(action);
         self.steps.push((after, None));
         self.lines.push(line);
@@ -197,6 +201,16 @@ fn weight(action: &Action) -> usize {
     }
 }
 
+/// The sentence of the guard or the claim with this name.
+fn sentence(rule: &str) -> &'static str {
+    let claim = Claim::ALL.iter().find(|claim| claim.name() == rule);
+    guard_sentence(rule).or(claim.map(|it| it.entry().sentence)).expect("the rule exists")
+}
+
+fn blame(server: &str, step: usize, rule: &str) -> String {
+    format!("{server} breaks a rule in step {step}: {}", sentence(rule))
+}
+
 #[track_caller]
 fn assert_says(text: &str, parts: &[&str]) {
     for part in parts {
@@ -216,17 +230,21 @@ fn an_acknowledgement_before_the_write_shows_and_so_does_what_the_crash_loses() 
 
     run.take("n0 sends to n1");
     run.take("n1 receives from n0");
-    let early = run.step_with("acknowledges up to 2 while a write is pending");
+    let early = run.step_with("AppendAccepted t1 up to 2 without waiting for a write");
     let commit = run.take("n0 receives from n1");
-    assert_says(&commit, &["counts n1 up to 2", "commits entry 2@t1 on the word of {n0, n1}"]);
+    assert_says(
+        &commit,
+        &["counts n1 up to 2", "commits entry 2@t1 (recorded as stored on {n0, n1})"],
+    );
 
     assert_says(
         &run.story("CommitSurvives"),
         &[
-            &format!("n0 committed 2@t1 in step {}, on the word of {{n0, n1}}", run.lines.len()),
+            &format!("n0 committed 2@t1 in step {} under", run.lines.len()),
+            "with that entry recorded as stored on {n0, n1}",
             "The disks of {n1, n2} lack that entry",
             "{n1, n2} could elect n1",
-            &format!("In step {early}, n1 breaks the rule `AckDurability`"),
+            &blame("n1", early, "AckDurability"),
         ],
     );
     assert_says(&run.take("n1 crashes"), &["n1 loses [2@t1]"]);
@@ -257,7 +275,10 @@ fn two_leaders_lead_back_to_the_disk_that_their_voter_lost() {
     assert_says(&run.take("n2 loses its disk"), &["n2 loses term 1 and its vote for n0"]);
 
     run.exchange("n1", "n2");
-    assert_says(&run.story("ElectionSafety"), &["n2 lost its disk, and voted for both"]);
+    assert_says(
+        &run.story("ElectionSafety"),
+        &["n2 voted for both", "Between these votes, n2 lost its disk"],
+    );
 }
 
 #[test]
@@ -277,13 +298,13 @@ fn a_stale_read_shows_its_round_and_its_answer() {
     let joined = run.step_with("puts read r2 into round 1");
 
     let answer = run.take("n0 receives from n2");
-    assert_says(&answer, &["in round 1", "answers read r2 from entry 1, after {n0, n2} confirmed"]);
+    assert_says(
+        &answer,
+        &["in round 1", "answers read r2 from entry 1 (round 1 recorded as confirmed by {n0, n2})"],
+    );
     assert_says(
         &run.story("NoStaleRead"),
-        &[
-            "n1 committed 2@t2 in step",
-            &format!("In step {joined}, n0 breaks the rule `round_of_read`"),
-        ],
+        &["n1 committed 2@t2 in step", &blame("n0", joined, "round_of_read")],
     );
 }
 
@@ -296,9 +317,9 @@ fn a_change_of_members_shows_the_learners_and_both_halves() {
     assert_says(&change, &["joint voters {n0} (old) and {n0} (new) with learners {n1, n2}"]);
 
     let step = run.lines.len();
-    let cause = format!("In step {step}, n0 breaks the rule `enter_joint`");
-    let hint = "Here n0 goes from the voters {n0, n1, n2} to the joint";
-    assert_says(&run.story("QuorumIntersection"), &[&cause, hint]);
+    let cause = blame("n0", step, "enter_joint");
+    let voters = ["under its joint voters {n0} (old)", "under its voters {n0, n1, n2}"];
+    assert_says(&run.story("QuorumIntersection"), &[&cause, voters[0], voters[1]]);
 }
 
 #[test]
@@ -307,8 +328,50 @@ fn a_commit_names_the_voters_that_its_own_step_has_appended() {
     let mut run = Run::start("eight", "enter_joint");
     run.take("n0 is asked to change the voters to {n0}");
 
-    let commit = "n0 committed 3@t1 in step 1, on the word of {n0} of its voters {n0}.";
+    let commit = "n0 committed 3@t1 in step 1 under its voters {n0}, with that entry recorded as \
+                  stored on {n0}.";
     assert_says(&run.story("CommitSurvives"), &[commit]);
+}
+
+#[test]
+fn a_step_with_two_commits_shows_both_and_marks_the_wrong_one() {
+    let mut run = Run::start("reload", "is_commit_quorum");
+    let step = run.take("n0 is asked to change the voters");
+
+    let (wrong, legal) = step.split_once("BREAKS A RULE").expect("the monitor rejects the step");
+    assert_says(wrong, &["commits entry 2@t1 (recorded as stored on {n0}), and appends [3@t1]"]);
+    assert_says(legal, &["leader n0, commit 2", "Then n0 commits entry 3@t1"]);
+}
+
+#[test]
+fn a_property_without_words_gets_the_broken_rule() {
+    let mut run = Run::start("eight", "enter_joint");
+    run.take("n0 is asked to change the voters");
+
+    let rule = blame("n0", 1, "enter_joint");
+    assert_eq!(
+        story("Mine", &run.steps),
+        format!("The last state of this run decides Mine. {rule}")
+    );
+}
+
+#[test]
+fn prop_the_journals_add_no_step_and_remove_none() {
+    for scenario in ["lease", "transfer", "twice", "handover", "install", "read"] {
+        let mut run = Run::start(scenario, "");
+        run.wander(1);
+
+        let plain = model(run.model.cfg, Bug::None);
+        let mut state = plain.init_states().remove(0);
+        for (replayed, action) in &run.steps {
+            let possible = run.model.next_steps(replayed).len();
+            assert_eq!(possible, plain.next_steps(&state).len(), "{scenario}: {:#?}", run.lines);
+
+            if let Some(action) = action {
+                state = plain.next_state(&state, action.clone()).expect("the step is possible");
+            }
+        }
+    }
 }
 
 #[test]
@@ -332,19 +395,19 @@ fn two_commits_at_one_index_lead_back_to_the_vote_for_a_shorter_log() {
     let mut run = Run::elected("log_is_up_to_date");
     run.exchange("n0", "n1");
     run.exchange("n0", "n1");
-    let first = run.step_with("commits entry 1@t1 on the word of {n0, n1}");
+    let first = run.step_with("commits entry 1@t1 (recorded as stored on {n0, n1})");
 
     // The refusal tells n2 the term.
     run.take("n2 campaigns");
     run.exchange("n2", "n1");
     run.elect("n2", "n1");
     let vote = run.step_with("n1 votes for n2 in t2");
-    let cause = format!("In step {vote}, n1 breaks the rule `log_is_up_to_date`");
+    let cause = blame("n1", vote, "log_is_up_to_date");
 
     run.ask("n2", "n1");
     let fatal = run.story("NoFatalError");
-    assert_says(&fatal, &[&format!("n0 committed 1@t1 in step {first}"), "elected n2", &cause]);
-    assert_says(&fatal, &["Here n1 votes for a log that ends at 0@t0, although its own has 1@t1"]);
+    assert_says(&fatal, &[&format!("n0 committed 1@t1 in step {first}"), "n2 won t2", &cause]);
+    assert_says(&run.lines[vote - 1], &["(last 0@t0)", "a vote for n2, the log [1@t1]"]);
 
     // After a crash, n1 no longer knows of the commit.
     run.take("n1 crashes");
@@ -418,7 +481,7 @@ fn prop_the_first_step_that_breaks_a_rule_names_it() {
         assert!(line.is_some(), "the monitor accepts a broken {rule}");
 
         let story = run.story("Refines");
-        if !story.contains(&format!("breaks the rule `{guard}`")) {
+        if !story.contains(sentence(guard)) {
             wrong.push((rule, story));
         }
     }

@@ -136,12 +136,15 @@ fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
     let pages: [(&str, &[&str]); 5] = [
         (
             "CommitsOldTerms",
-            &["CommitSurvives is broken", "commits entry 2@t1", "Figure 8", "`may_commit`"],
+            &["CommitSurvives is broken", "commits entry 2@t1", "Figure 8", "is of its own term"],
         ),
-        ("AnswersForTheLost", &["ElectionSafety is broken", "loses its disk", "for its former id"]),
+        (
+            "AnswersForTheLost",
+            &["ElectionSafety is broken", "loses its disk", "is for n0's former id"],
+        ),
         (
             "LeaseAfterAbort",
-            &["LeaseExclusive is broken", "gives up its handover", "`lease_survives`"],
+            &["LeaseExclusive is broken", "gives up its handover", "no lease again in its term"],
         ),
         (
             "TakesTermOfSnapshot",
@@ -149,7 +152,12 @@ fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
         ),
         (
             "CountsOwnVoteAtOnce",
-            &["ElectionSafety is broken", "crashes", "own vote, which its disk lacks"],
+            &[
+                "ElectionSafety is broken",
+                "crashes",
+                "only for what its disk has",
+                "term 2, its vote for n0",
+            ],
         ),
     ];
 
@@ -169,7 +177,8 @@ fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
 fn the_page_tells_a_failure_of_refines_in_words() {
     let explorer = Explorer::open(ACTORS, "VotesTwice Refines");
     let words = [
-        "breaks the rule `vote_is_free`: A server votes for at most one candidate in a term.",
+        "n1 breaks a rule in step 10: A server records each vote that it grants, and votes for at \
+         most one candidate in a term.",
         "That need not mean harm.",
         "quorate-actors -- VotesTwice --no-refines",
     ];
@@ -177,6 +186,15 @@ fn the_page_tells_a_failure_of_refines_in_words() {
     assert_says(&explorer.said, &words);
     assert_says(&explorer.shown(&explorer.path), &words);
     assert_says(&explorer.shown(&explorer.path), &["Refines is broken", "BREAKS A RULE"]);
+}
+
+#[test]
+fn a_state_before_the_harm_names_the_rule_that_its_run_has_broken() {
+    let explorer = Explorer::open(ACTORS, "VotesTwice");
+    let (earlier, _) = explorer.path.rsplit_once('/').expect("the run has steps");
+
+    let verdict = "keeps the properties that are listed below the diagram. But n1 breaks a rule";
+    assert_says(&explorer.shown(earlier), &[verdict, "BREAKS A RULE"]);
 }
 
 #[test]
@@ -228,6 +246,8 @@ fn the_phantom_leaders_run_names_the_bug_and_the_end_of_the_lease() {
             "planted bug LongLease",
             "under its lease, which lasts until",
             "promise not to vote, which ended in step",
+            "n0 got this lease in step",
+            "BREAKS A RULE: A lease ends",
             "--bin phantom-leader -- explore LongLease",
         ],
     );

@@ -112,9 +112,9 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
         ("LongLease NoStaleRead", "so a read there misses the entry 2@t2"),
         (LOST_PROMISE, "lost in a crash"),
         ("ChangesInOneStep ElectionSafety", "these two quorums share no server"),
-        ("ForgetsVote", "crashed, and voted for both"),
-        ("install ForgetsVote", "In step 10, n0 breaks the rule `hard_state_to_write`"),
-        ("CountsOldVotes", "vote was of an earlier term"),
+        ("ForgetsVote", "Between these votes, n2 crashed in step 13"),
+        ("install ForgetsVote", "n0 breaks a rule in step 10"),
+        ("CountsOldVotes", "VoteGrant t1, and n0 counts votes of {n0, n1}, and leads t2"),
         ("LeaseBeforeOwnCommit LinearizableRead", "so a read there misses the entry"),
         ("race3 VotesTwice ElectionSafety --seed 2", "explore race3 VotesTwice --seed 2"),
     ] {

@@ -13,11 +13,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use quorate_actors::results::page::{Page, Step, reserve};
-use quorate_actors::results::{Steps, grouped, news, wrapped};
-use quorate_actors::{BUGS, Bug};
-use stateright::{Checker, HasDiscoveries, Model};
+use quorate_actors::results::{Steps, grouped, line, news, opening, wrapped};
+use quorate_actors::{BUGS, Bug, model, with_monitor};
+use stateright::{Checker, HasDiscoveries, Model, Path};
 
-use register::{FIRST_VALUE, LINEARIZABLE, register, scenario};
+use register::{FIRST_VALUE, LINEARIZABLE, RegisterModel, register, scenario};
 use view::{Register, cluster, step, story};
 
 const USAGE: &str = "\
@@ -124,7 +124,7 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
     )?;
     eprintln!("Searching. Without a bug, this takes up to a minute.");
 
-    let checker = register(bug, reads_from_n0).checker();
+    let checker = register(model(scenario(), bug), reads_from_n0).checker();
     let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let Some(path) = checker.discovery(LINEARIZABLE) else {
         let states = grouped(checker.unique_state_count());
@@ -136,6 +136,10 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
         return Ok(None);
     };
 
+    let replay = replay(bug, reads_from_n0);
+    let path = Path::from_actions(&replay, replay.init_states().remove(0), &path.into_actions());
+    let path = path.expect("the model has taken these steps");
+
     let mut run = Vec::new();
     let mut steps = Vec::new();
     for (state, action) in path.into_vec() {
@@ -146,15 +150,21 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
     Ok(Some(Violation { reads_from_n0, run: run.into(), steps }))
 }
 
+/// The model in which runs are shown.
+fn replay(bug: Bug, reads_from_n0: bool) -> RegisterModel {
+    register(with_monitor(&model(scenario(), bug)), reads_from_n0)
+}
+
 fn print_run(bug: Bug, violation: &Violation) -> io::Result<()> {
     let Violation { run, steps, .. } = violation;
     let mut out = stdout();
 
+    for paragraph in opening(&scenario(), &run[0].0) {
+        writeln!(out, "{}", wrapped(&format!("     {paragraph}"), "     "))?;
+    }
     for (index, step) in steps.iter().enumerate() {
-        let mut line = format!("{:>3}. {}", index + 1, step.sentence());
-        for item in news(&scenario(), &run[index].0, &run[index + 1].0) {
-            line += &format!(", and {item}");
-        }
+        let news = news(&scenario(), &run[index].0, &run[index + 1].0);
+        let line = format!("{:>3}. {}", index + 1, line(&step.sentence(), &news));
         writeln!(out, "{}", wrapped(&line, "     "))?;
     }
 
@@ -179,6 +189,6 @@ fn serve_run(bug: Bug, violation: &Violation, listener: TcpListener) -> io::Resu
 }
 
 fn page(bug: Bug, reads_from_n0: bool) -> Page {
-    let start = Arc::new(Register::start(register(bug, reads_from_n0)));
+    let start = Arc::new(Register::start(replay(bug, reads_from_n0)));
     Page { scenario: scenario(), bug, start, run: None, story }
 }

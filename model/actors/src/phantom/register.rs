@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use quorate_actors::{Bug, Event, Msg, RaftActor, Scenario, Server, Shared, Timer, model};
+use quorate_actors::{Event, Msg, RaftActor, RaftModel, Scenario, Server, Shared, Timer};
 use quorate_spec::{EntryId, Index, Log};
 use stateright::Expectation::{Always, Sometimes};
 use stateright::actor::register::{RegisterActor, RegisterActorState, RegisterMsg};
@@ -28,7 +28,7 @@ pub(crate) struct Store {
     written: char,
 }
 
-/// Three servers whose lease expires. Only the client's history is judged, so no monitor runs.
+/// Three servers whose lease expires. Only the client's history is judged, so the search has no monitor.
 pub(crate) fn scenario() -> Scenario {
     let restart = Scenario::named("restart").expect("the scenario exists");
     Scenario {
@@ -41,11 +41,11 @@ pub(crate) fn scenario() -> Scenario {
 }
 
 /// The model of those servers and a client.
-pub(crate) fn register(bug: Bug, reads_from_n0: bool) -> RegisterModel {
+pub(crate) fn register(servers: RaftModel, reads_from_n0: bool) -> RegisterModel {
     // Stateright derives the client's two servers and its value from its id, 3, and `server_count`.
     let server_count = if reads_from_n0 { 2 } else { 3 };
     let written = if reads_from_n0 { 'B' } else { 'A' };
-    let actors = model(scenario(), bug).actors.into_iter();
+    let actors = servers.actors.into_iter();
 
     ActorModel::new(scenario(), History::new(Register(FIRST_VALUE)))
         .actors(actors.map(|actor| RegisterActor::Server(Store { actor, written })))

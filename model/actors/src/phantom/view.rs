@@ -89,7 +89,10 @@ pub(crate) fn story(_property: &str, run: &Steps) -> String {
     let servers = model(scenario(), Bug::None);
     let is_fresh = Model::property(&servers, "NoStaleRead").condition;
     match run.iter().rposition(|(state, _)| !is_fresh(&servers, state)) {
-        Some(stale) => format!("{symptom} {}", results::story("NoStaleRead", &run[..=stale])),
+        Some(stale) => format!(
+            "{symptom} After step {stale}, {}",
+            results::story("NoStaleRead", &run[..=stale])
+        ),
         None => symptom,
     }
 }

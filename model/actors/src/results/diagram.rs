@@ -6,11 +6,11 @@ use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::actor::{Envelope, Id};
 
 use super::labels::{lease, promise};
-use super::news::{BREACH, news};
+use super::news::{BREACH, news, opening};
 use super::page::Step;
-use super::story::{Quorum, Steps, quorums};
+use super::story::{Quorum, Steps, words};
 use super::text::wrapped;
-use crate::{Action, Group, Msg, Scenario, State, Timer, servers_of};
+use crate::{Action, Msg, Scenario, State, Timer, servers_of};
 
 const COLUMN: usize = 52;
 const LINE: usize = 16;
@@ -55,7 +55,7 @@ pub(super) fn diagram_of_steps(
     drawing.advance(last, LINE);
     let timelines = drawing.timelines();
 
-    for quorum in broken.and_then(|name| quorums(name, run)).into_iter().flatten() {
+    for quorum in broken.into_iter().flat_map(|name| words(name, run).quorums) {
         drawing.quorum(&quorum);
     }
     if scenario.ticks > 0 {
@@ -84,22 +84,21 @@ struct Drawing<'a> {
 impl Drawing<'_> {
     /// The servers' names, and what holds at the start.
     fn heading(&mut self, first: &State) {
-        let Scenario { led, voters, learners, params, .. } = self.scenario;
-
         self.y += LINE + 6;
         for index in 0..self.columns {
             self.label(index, &format!("n{index}"));
         }
-        let leader = if *led { "n0 leads t1" } else { "nobody leads" };
-        self.note(&format!("At first, {leader}. The voters are {voters:?}."), BRIGHT);
 
-        if *learners != Group::default() {
-            self.y += LINE;
-            self.note(&format!("{learners:?} have the log, as learners."), BRIGHT);
+        for paragraph in opening(self.scenario, first) {
+            let colour = if paragraph.contains(BREACH) { ALARM } else { BRIGHT };
+            for (text, colour) in lines_of(&paragraph, colour) {
+                self.note(&text, colour);
+                self.y += LINE;
+            }
         }
-        self.y += 8;
+        self.y -= LINE / 2;
 
-        if params.lease.is_some() {
+        if self.scenario.params.lease.is_some() {
             self.legend(first);
         }
     }
@@ -155,7 +154,7 @@ impl Drawing<'_> {
         pieces.extend(lines_of(&format!("{number}. {sentence}"), colour));
         for (index, item) in news.iter().enumerate() {
             let colour = if item.contains(BREACH) { ALARM } else { NEWS };
-            let comma = if index + 1 < news.len() { "," } else { "" };
+            let comma = if index + 1 < news.len() && !item.ends_with('.') { "," } else { "" };
             pieces.extend(lines_of(&format!("{item}{comma}"), colour));
         }
 
@@ -271,7 +270,7 @@ impl Drawing<'_> {
             let x = column(id.0 as usize);
             self.svg += &format!("<circle class='quorum' cx='{x}' cy='{y}' r='8' fill='{ALARM}'/>");
         }
-        self.note(&format!("The quorum {:?} {}", quorum.group, quorum.deed), ALARM);
+        self.note(&quorum.deed, ALARM);
     }
 
     fn last_clocks(&mut self, last: &State) {

@@ -3,7 +3,9 @@
 mod bounds;
 mod change;
 mod commands;
+mod deeds;
 mod diagram;
+mod facts;
 mod labels;
 mod news;
 pub mod page;
@@ -19,7 +21,7 @@ mod text;
 
 pub use diagram::diagram;
 pub use labels::describe;
-pub use news::news;
+pub use news::{line, news, opening};
 pub use report::{DEFAULT_SEED, Report, steps};
 pub use search::{Outcome, Run, Verdict, interrupt, search};
 pub use story::{Steps, story};

@@ -1,12 +1,13 @@
 //! Says who breaks a property at the end of a run, which steps led there, and which rule was broken.
 
-use quorate_spec::{EntryId, Fatal, HardState, Kind, NodeId, Term};
+use quorate_spec::{Body, EntryId, Fatal, HardState, NodeId, Term};
 use stateright::actor::ActorModelAction::Timeout;
 
-use super::change::{change_in, progress, progresses, server};
-use super::labels::{lasting, lease, other_members_on_disk, promise, voters};
-use super::rejections::{cause, rejected_steps, unrefined};
+use super::change::{changes_in, server};
+use super::labels::{answered, lasting, lease, other_members_on_disk, promise, voters, when, whom};
+use super::rejections::broken_rules;
 use crate::actor::actor_id;
+use crate::journal::Change;
 use crate::properties::{
     conflicting_commits, disjoint_quorums, disrupted_leader, hearers, losable_commit,
     overtaken_lease, stale_lease, two_leaders, voters_after_blackout,
@@ -16,90 +17,101 @@ use crate::{Action, Group, REFINES, Server, State, Timer, servers_of};
 /// Each state of a run, with the action that follows it. Step N leads to the state at position N.
 pub type Steps = [(State, Option<Action>)];
 
+/// What a property says about a run that breaks it.
+pub(crate) struct Words {
+    text: String,
+    /// The quorums that the diagram marks.
+    pub(super) quorums: Vec<Quorum>,
+    /// Whether the run may have done no harm.
+    pub(super) may_be_harmless: bool,
+}
+
+impl From<String> for Words {
+    fn from(text: String) -> Words {
+        Words { text, quorums: Vec::new(), may_be_harmless: false }
+    }
+}
+
 /// A group of servers that decides for one of them.
 pub(super) struct Quorum {
     pub(super) group: Group,
-    /// Such as "elected n0 in t2".
+    /// Such as "{n0, n1} could elect n0".
     pub(super) deed: String,
-    /// The configuration in which the group is a quorum.
+    /// The configuration of the server for which the group decides.
     among: String,
 }
 
-/// The sentences on this property or witness.
+/// The sentences on this property or witness, and on the rules that the run breaks.
 pub fn story(property: &str, run: &Steps) -> String {
-    if property == REFINES
-        && let Some(told) = unrefined(run)
-    {
-        return told;
+    let Words { text, .. } = words(property, run);
+    match broken_rules(run) {
+        Some(rules) => format!("{text} {rules}"),
+        None => text,
     }
+}
 
-    let told = match property {
-        "ElectionSafety" => leaders(run),
-        "QuorumIntersection" => split(run),
-        "LeaseExclusive" => overtaken(run),
-        "NonDisruption" => disruption(run),
-        "NoStaleRead" => stale_lease_read(run).or_else(|| stale_answer(run)),
-        "CommitSurvives" => losable(run),
-        "StateMachineSafety" => conflict(run),
-        "NoFatalError" => servers_of(end(run)).find_map(|server| fatal_error(run, server)),
+pub(super) fn words(property: &str, run: &Steps) -> Words {
+    let words = match property {
+        "ElectionSafety" => election_safety(run),
+        "QuorumIntersection" => quorum_intersection(run),
+        "LeaseExclusive" => lease_exclusive(run),
+        "NonDisruption" => non_disruption(run),
+        "NoStaleRead" => no_stale_read(run),
+        "CommitSurvives" => commit_survives(run),
+        "StateMachineSafety" => state_machine_safety(run),
+        "NoFatalError" => no_fatal_error(run),
+        REFINES => refines(run),
         _ => None,
     };
-    let told = told.unwrap_or_else(|| format!("The last state of this run decides {property}."));
-
-    let culprit = if property == "ElectionSafety" { cause_of_double_vote(run) } else { None };
-    match cause(run, culprit) {
-        Some(cause) => format!("{told} {cause}"),
-        None => told,
-    }
+    words.unwrap_or_else(|| format!("The last state of this run decides {property}.").into())
 }
 
-/// The rejected step that let one server vote for both leaders of a term. A bug that strikes at every
-/// vote also strikes in earlier terms and at other servers, where it does no harm.
-fn cause_of_double_vote(run: &Steps) -> Option<usize> {
-    let (a, b, term) = shared_term(run)?;
-    let [one, other] = quorums("ElectionSafety", run)?;
-    let voter = one.group.and(other.group).ids().next()?;
-
-    let vote_for =
-        |candidate| first(run, &|state| has_voted(server(state, voter), candidate, term));
-    let mut votes = [vote_for(a)?, vote_for(b)?];
-    votes.sort_unstable();
-
-    let of_voter = rejected_steps(run).into_iter().filter(|step| step.server == voter);
-    let numbers = Vec::from_iter(of_voter.map(|step| step.number));
-
-    // One of the votes is wrong itself, or a step between them has lost the first.
-    let wrong_vote = votes.into_iter().find(|vote| numbers.contains(vote));
-    wrong_vote.or_else(|| numbers.into_iter().find(|number| (votes[0]..votes[1]).contains(number)))
+fn refines(run: &Steps) -> Option<Words> {
+    let step = first(run, &|state| servers_of(state).any(|it| !it.past.rejections.is_empty()))?;
+    let text = format!(
+        "The monitor rejects what happens {}. It checks the proof's rules and some stricter ones, so \
+         the proof may no longer cover this code. That need not mean harm.",
+        when(step)
+    );
+    Some(Words { may_be_harmless: true, ..text.into() })
 }
 
-/// The two quorums that the violation of this property is about, if it is about two.
-pub(super) fn quorums(property: &str, run: &Steps) -> Option<[Quorum; 2]> {
-    match property {
-        "ElectionSafety" => {
-            let (a, b, term) = shared_term(run)?;
-            Some([election(run, a, term)?.0, election(run, b, term)?.0])
-        }
-        "QuorumIntersection" => possible_quorums(end(run)),
-        _ => None,
-    }
-}
-
-fn possible_quorums(state: &State) -> Option<[Quorum; 2]> {
-    let (a, b) = disjoint_quorums(state)?;
+fn quorum_intersection(run: &Steps) -> Option<Words> {
+    let (a, b) = disjoint_quorums(end(run))?;
     let left = a.quorums.split(&b.quorums)?;
     let rest = Group::ALL.without(left);
+    let right = smallest(rest, &|group| b.quorums.elects(group) || b.quorums.commits(group));
 
-    let second = if b.quorums.elects(rest) {
-        possible_quorum(smallest(rest, &|group| b.quorums.elects(group)), "elect", b)
-    } else {
-        possible_quorum(smallest(rest, &|group| b.quorums.commits(group)), "commit for", b)
-    };
-    Some([possible_quorum(left, "elect", a), second])
+    let first = possible_quorum(end(run), left, a);
+    let second = possible_quorum(end(run), right, b);
+    let mut text = format!(
+        "{} under {}, and {} under {}: these two quorums share no server.",
+        first.deed, first.among, second.deed, second.among
+    );
+
+    for holder in Group::of([id(a), id(b)]).ids() {
+        let members = &server(end(run), holder).quorums.members;
+        let step = since(run, &|state| server(state, holder).quorums.members == *members);
+        if step > 0 {
+            text += &format!(" {holder:?} got its configuration in step {step}.");
+        }
+    }
+    Some(Words { quorums: vec![first, second], ..text.into() })
 }
 
-fn possible_quorum(group: Group, verb: &str, server: &Server) -> Quorum {
-    Quorum { group, deed: format!("could {verb} {:?}", id(server)), among: among(server) }
+fn possible_quorum(state: &State, group: Group, candidate: &Server) -> Quorum {
+    let last = candidate.node.log().last();
+    let mut members = servers_of(state).filter(|it| group.has(id(it)));
+
+    let verb = if !candidate.quorums.elects(group) {
+        "is a commit quorum of"
+    } else if members.any(|it| it.node.log().last() > last) {
+        // That member would refuse its vote.
+        "is an election quorum of"
+    } else {
+        "could elect"
+    };
+    Quorum { group, deed: format!("{group:?} {verb} {:?}", id(candidate)), among: among(candidate) }
 }
 
 fn smallest(group: Group, is_quorum: &dyn Fn(Group) -> bool) -> Group {
@@ -113,45 +125,48 @@ fn smallest(group: Group, is_quorum: &dyn Fn(Group) -> bool) -> Group {
     kept
 }
 
-fn split(run: &Steps) -> Option<String> {
-    let [first, second] = possible_quorums(end(run))?;
-    let mut text = format!(
-        "{:?} {} under {}, and {:?} {} under {}: these two quorums share no server.",
-        first.group, first.deed, first.among, second.group, second.deed, second.among
-    );
-
-    let (a, b) = disjoint_quorums(end(run))?;
-    for holder in [a, b] {
-        let members = &holder.quorums.members;
-        let step = since(run, &|state| server(state, id(holder)).quorums.members == *members);
-        if step > 0 {
-            text += &format!(" {:?} got its voters in step {step}.", id(holder));
-        }
-    }
-    Some(text)
-}
-
-fn shared_term(run: &Steps) -> Option<(NodeId, NodeId, Term)> {
+fn election_safety(run: &Steps) -> Option<Words> {
     let (a, b) = two_leaders(end(run))?;
-    let term = a.past.led.intersection(&b.past.led).next()?;
-    Some((id(a), id(b), *term))
+    let term = *a.past.led.intersection(&b.past.led).next()?;
+    let (first, first_win) = election(run, id(a), term)?;
+    let (second, second_win) = election(run, id(b), term)?;
+
+    let cause = match first.group.and(second.group).ids().next() {
+        Some(voter) => double_vote(run, voter, [id(a), id(b)], term),
+        None => "these two quorums share no server".into(),
+    };
+
+    let still_leads = |it: &Server| it.node.is_leader() && it.node.current_term() == term;
+    let verb = if still_leads(a) && still_leads(b) { "both lead" } else { "have both led" };
+
+    let text = format!(
+        "{a:?} and {b:?} {verb} term {term}: {a:?} counted {:?} under {} {}, {b:?} counted {:?} \
+         under {} {}, and {cause}.",
+        first.group,
+        first.among,
+        when(first_win),
+        second.group,
+        second.among,
+        when(second_win),
+        a = id(a),
+        b = id(b)
+    );
+    Some(Words { quorums: vec![first, second], ..text.into() })
 }
 
 /// The servers whose votes the winner has counted, and the step in which it won.
 fn election(run: &Steps, winner: NodeId, term: Term) -> Option<(Quorum, usize)> {
-    let step = first(run, &|state| server(state, winner).past.led.contains(&term))?;
-    let state = &run[step].0;
-
-    let group = match change_in(run, step) {
-        Some(change) => change.granters(Kind::VoteGrant),
-        // The winner leads from the start.
-        None => Group::of(servers_of(state).filter(|it| has_voted(it, winner, term)).map(id)),
+    let start = &run[0].0;
+    let (group, candidate, step) = if server(start, winner).past.led.contains(&term) {
+        let voters = servers_of(start).filter(|it| has_voted(it, winner, term));
+        (Group::of(voters.map(id)), server(start, winner), 0)
+    } else {
+        let leads = |it: &Server| it.node.is_leader() && it.node.current_term() == term;
+        let (step, change) = first_change(run, winner, &|it| leads(&it.new))?;
+        (change.electors(), &change.old, step)
     };
 
-    // The winner may append a configuration in the step in which it wins.
-    let candidate = server(&run[step.saturating_sub(1)].0, winner);
-
-    let deed = format!("elected {winner:?} in {term:?}");
+    let deed = format!("{winner:?} won {term:?} by counting {group:?}");
     Some((Quorum { group, deed, among: among(candidate) }, step))
 }
 
@@ -159,147 +174,132 @@ fn has_voted(voter: &Server, candidate: NodeId, term: Term) -> bool {
     voter.node.hard_state() == HardState { current_term: term, voted_for: Some(candidate) }
 }
 
-fn leaders(run: &Steps) -> Option<String> {
-    let (a, b, term) = shared_term(run)?;
-    let (first, first_win) = election(run, a, term)?;
-    let (second, second_win) = election(run, b, term)?;
-
-    let cause = match first.group.and(second.group).ids().next() {
-        Some(voter) => double_vote(run, voter, [a, b], term),
-        None => "these two quorums share no server".into(),
-    };
-
-    let still_leads = |id| {
-        let node = &server(end(run), id).node;
-        node.is_leader() && node.current_term() == term
-    };
-    let verb = if still_leads(a) && still_leads(b) { "both lead" } else { "have both led" };
-
-    Some(format!(
-        "{a:?} and {b:?} {verb} term {term}: {a:?} counted {:?} of {} {}, {b:?} counted {:?} of \
-         {} {}, and {cause}.",
-        first.group,
-        first.among,
-        when(first_win),
-        second.group,
-        second.among,
-        when(second_win)
-    ))
-}
-
 /// How both candidates came to count this voter.
 fn double_vote(run: &Steps, voter: NodeId, candidates: [NodeId; 2], term: Term) -> String {
-    let mut steps = Vec::new();
+    let mut votes = Vec::new();
     for candidate in candidates {
-        match first(run, &|state| has_voted(server(state, voter), candidate, term)) {
-            Some(step) => steps.push(step),
-            None => return format!("{voter:?} never voted for {candidate:?} in that term"),
+        let name = whom(voter, candidate);
+        match first_change(run, voter, &|it| it.vote() == Some((candidate, term))) {
+            _ if has_voted(server(&run[0].0, voter), candidate, term) => votes.push((0, name)),
+            Some((step, _)) => votes.push((step, name)),
+            None => return format!("{voter:?} never voted for {name} in that term"),
         }
     }
-    steps.sort_unstable();
+    votes.sort_unstable();
 
-    let votes = format!("voted for both, {} and {}", when(steps[0]), when(steps[1]));
-    if (steps[0]..steps[1]).any(|step| fires(run, step, voter, Timer::Crash)) {
-        format!("{voter:?} crashed, and {votes}")
-    } else if (steps[0]..steps[1]).any(|step| fires(run, step, voter, Timer::LoseDisk)) {
-        format!("{voter:?} lost its disk, and {votes}")
-    } else {
-        format!("{voter:?} {votes}")
+    let (early, one) = &votes[0];
+    let (late, other) = &votes[1];
+    let mut text = format!(
+        "{voter:?} voted for both: for {one} {}, and for {other} {}",
+        when(*early),
+        when(*late)
+    );
+
+    for (timer, deed) in [(Timer::Crash, "crashed"), (Timer::LoseDisk, "lost its disk")] {
+        if let Some(step) = (*early..*late).find(|step| fires(run, *step, voter, timer)) {
+            text += &format!(". Between these votes, {voter:?} {deed} in step {step}");
+        }
     }
+    text
 }
 
-/// How a rival could lead during a lease.
-fn overtaken(run: &Steps) -> Option<String> {
+fn lease_exclusive(run: &Steps) -> Option<Words> {
     let (holder, rival) = overtaken_lease(end(run))?;
     let until = lease(holder)?;
     let term = *rival.past.led.last()?;
     let (electors, won) = election(run, id(rival), term)?;
 
-    if holder.now >= until {
-        return Some(format!(
-            "{:?} still serves reads when its clock shows {}, although its lease ends at {until}. \
-             {:?} has led term {term} since step {won}.",
-            id(holder),
-            holder.now,
-            id(rival)
-        ));
-    }
-
-    let text = format!(
-        "{:?} holds a lease {}, and its clock shows only {}, but {:?} has led term {term} since \
-         step {won}",
-        id(holder),
-        lasting(until),
-        holder.now,
-        id(rival)
-    );
-
-    let heard = progresses(holder).filter(|(_, peer)| peer.heard.sent.is_some());
-    let promised = Group::of(heard.map(|(id, _)| *id));
-    let Some(voter) = electors.group.and(promised).ids().next() else {
-        let among = among(holder);
-        return Some(format!(
-            "{text}: the lease rests on {among}, and on no promise of the electors {:?}.",
-            electors.group
-        ));
+    let name = id(holder);
+    let now = holder.now;
+    let held = if now < until {
+        format!("holds a lease {}, and its clock shows only {now}", lasting(until))
+    } else {
+        format!("still serves reads at {now} under a lease that ends at {until}")
     };
+    let mut sentences = vec![format!("{name:?} {held}, but {} {}.", electors.deed, when(won))];
 
-    // After its vote, the voter may have given the rival a new promise.
-    let voted =
-        first(run, &|state| has_voted(server(state, voter), id(rival), term)).unwrap_or(won);
-    let asked = progress(holder, voter)?.heard.sent?;
-    Some(format!(
-        "{text}: the lease rests on {voter:?}'s promise not to vote, which {}. The lease lasts {} \
-         ticks from the request of tick {asked}, which {voter:?} answered.",
-        end_of_promise(&run[..=voted], voter),
-        until.0.saturating_sub(asked.0)
-    ))
+    let got = since(run, &|state| lease(server(state, name)) == Some(until));
+    let then = server(&run[got].0, name);
+    sentences.push(format!(
+        "{name:?} got this lease {}, when it counted {} under {}.",
+        when(got),
+        answered(then),
+        among(then)
+    ));
+
+    let votes =
+        electors.group.ids().filter_map(|voter| promise_at_vote(run, voter, id(rival), term));
+    sentences.extend(votes);
+    Some(sentences.join(" ").into())
 }
 
-fn end_of_promise(run: &Steps, voter: NodeId) -> String {
-    let step = since(run, &|state| promise(server(state, voter)).is_none());
-    if step == 0 {
-        format!("{voter:?} never gave")
-    } else if step == run.len() {
-        format!("{voter:?} broke with its vote. Only a handover allows that")
+/// When this server voted, and what had become of its promise by then.
+fn promise_at_vote(run: &Steps, voter: NodeId, candidate: NodeId, term: Term) -> Option<String> {
+    let (voted, change) = first_change(run, voter, &|it| it.vote() == Some((candidate, term)))?;
+    let occasion = match change.body() {
+        Some(Body::TimeoutNow) => " on a TimeoutNow",
+        Some(Body::RequestVote { handover: true, .. }) => " on a request that names a handover",
+        _ => "",
+    };
+    let text = format!("{voter:?} voted in step {voted}{occasion}");
+
+    if let Some(until) = promise(&change.old) {
+        let exception =
+            if occasion.is_empty() { "" } else { ", which does not bind it in a handover" };
+        return Some(format!("{text}, during its promise until {until}{exception}."));
+    }
+
+    let step = since(&run[..voted], &|state| promise(server(state, voter)).is_none());
+    let fate = if step == 0 {
+        return Some(format!("{text}, and had no promise in force."));
     } else if fires(run, step, voter, Timer::Clock) {
         let now = server(&run[step].0, voter).now;
-        format!("ended in step {step}, when {voter:?}'s own clock showed {now}")
+        format!("ended in step {step}, when its own clock showed {now}")
     } else if fires(run, step, voter, Timer::Crash) {
-        format!("{voter:?} lost in a crash in step {step}")
+        format!("it lost in a crash in step {step}")
     } else {
-        format!("{voter:?} gave up early in step {step}")
-    }
+        format!("it forgot in step {step}")
+    };
+    Some(format!("{text}, free of its promise not to vote, which {fate}."))
 }
 
-fn disruption(run: &Steps) -> Option<String> {
+fn non_disruption(run: &Steps) -> Option<Words> {
     let (leader, led) = disrupted_leader(end(run))?;
     let begun = first(run, &|state| servers_of(state).any(|it| it.node.current_term() > led))?;
     let rival = servers_of(&run[begun].0).find(|it| it.node.current_term() > led)?;
-    let deposed = since(run, &|state| server(state, id(leader)).past.deposed == Some(led));
 
-    Some(format!(
-        "{:?} has begun term {} in step {begun} without the pre-votes of a quorum that hears no \
-         leader, and so deposed {:?} in step {deposed}, although the quorum {:?} still stands by it.",
+    let leader = id(leader);
+    let deposed = since(run, &|state| server(state, leader).past.deposed == Some(led));
+
+    let text = format!(
+        "{:?} entered term {} {} without the pre-votes of a quorum that heard no leader. A higher \
+         term deposed {leader:?} {}. Yet {leader:?} and the servers that have heard it within an \
+         election timeout are a quorum: {:?}.",
         id(rival),
         rival.node.current_term(),
-        id(leader),
-        hearers(end(run), led).with(id(leader))
-    ))
+        when(begun),
+        when(deposed),
+        hearers(end(run), led).with(leader)
+    );
+    Some(text.into())
+}
+
+fn no_stale_read(run: &Steps) -> Option<Words> {
+    stale_lease_read(run).or_else(|| stale_answer(run)).map(Words::from)
 }
 
 fn stale_lease_read(run: &Steps) -> Option<String> {
     let (holder, other) = stale_lease(end(run))?;
     let missed = *other.past.committed.last()?;
     let read = format!(
-        "{:?} holds a lease with the commit index {}, so a read there misses the entry {missed:?}. {}",
+        "{:?} serves reads under a lease from entry {}, so a read there misses the entry {missed:?}. {}",
         id(holder),
-        holder.view.commit_index,
+        holder.view.lease_read(holder.now).ok()?,
         commit_of(run, missed)?
     );
 
-    match overtaken(run) {
-        Some(cause) => Some(format!("{read} {cause}")),
+    match lease_exclusive(run) {
+        Some(Words { text, .. }) => Some(format!("{read} {text}")),
         None => Some(read),
     }
 }
@@ -321,7 +321,7 @@ fn stale_answer(run: &Steps) -> Option<String> {
     Some(text.trim_end().into())
 }
 
-fn losable(run: &Steps) -> Option<String> {
+fn commit_survives(run: &Steps) -> Option<Words> {
     let state = end(run);
     let (winner, entry) = losable_commit(state)?;
     let lacking = Group::of(servers_of(state).filter(|it| !it.disk.log.covers(entry)).map(id));
@@ -338,23 +338,29 @@ fn losable(run: &Steps) -> Option<String> {
     }
 
     let source = if other_members_on_disk(winner).is_some() { "its disk's" } else { "its" };
-    Some(format!(
-        "{text} If all crashed now, {electors:?} could elect {:?} under {source} {}, with a log that \
+    text += &format!(
+        " If all crashed now, {electors:?} could elect {:?} under {source} {}, with a log that \
          ends at {:?}.",
         id(winner),
         voters(members),
         winner.disk.log.last()
-    ))
+    );
+    Some(text.into())
 }
 
-fn conflict(run: &Steps) -> Option<String> {
+fn state_machine_safety(run: &Steps) -> Option<Words> {
     let [(_, first), (_, second)] = conflicting_commits(end(run))?;
-    Some(format!(
+    let text = format!(
         "Two different entries are committed at index {}. {} {}",
         first.index,
         commit_of(run, first)?,
         commit_of(run, second)?
-    ))
+    );
+    Some(text.into())
+}
+
+fn no_fatal_error(run: &Steps) -> Option<Words> {
+    servers_of(end(run)).find_map(|server| fatal_error(run, server)).map(Words::from)
 }
 
 fn fatal_error(run: &Steps, stopped: &Server) -> Option<String> {
@@ -365,35 +371,50 @@ fn fatal_error(run: &Steps, stopped: &Server) -> Option<String> {
     let Some(Fatal::CommittedConflict(index)) = stopped.past.fatal else {
         return Some(format!("{text} the protocol's code panics."));
     };
-    let mut text = format!("{text} its leader's log contradicts the committed entry {index}.");
+    let mut text =
+        format!("{text} it reports that its leader's log contradicts the committed entry {index}.");
 
     let entry = stopped.past.committed.iter().find(|entry| entry.index == index);
     if let Some(commit) = entry.and_then(|entry| commit_of(run, *entry)) {
         text += &format!(" {commit}");
     }
-    if let Some((leader, message)) = change_in(run, step).and_then(|change| change.received)
-        && let Some((electors, won)) = election(run, leader, message.term)
+    if let Some(request) = changes_in(run, step).into_iter().find_map(Change::received)
+        && let Some((electors, won)) = election(run, request.from, request.message.term)
     {
-        let Quorum { group, deed, among } = electors;
-        text += &format!(" {group:?} {deed} {}, under {among}.", when(won));
+        let Quorum { deed, among, .. } = electors;
+        text += &format!(" {deed} {}, under {among}.", when(won));
     }
     Some(text)
 }
 
-/// Who first committed this entry, when, and on whose word.
+/// Who first committed this entry, when, and with which copies.
 fn commit_of(run: &Steps, entry: EntryId) -> Option<String> {
     let has_committed = |it: &Server| it.past.committed.contains(&entry);
     let step = first(run, &|state| servers_of(state).any(has_committed))?;
     let committer = servers_of(&run[step].0).find(|it| has_committed(it))?;
     let text = format!("{:?} committed {entry:?} {}", id(committer), when(step));
 
-    Some(match change_in(run, step) {
-        Some(change) if change.leads() => {
-            let among = voters(change.voters_of_commit(entry));
-            format!("{text}, on the word of {:?} of its {among}.", change.holders(entry))
-        }
+    let change = first_change(run, id(committer), &|it| has_committed(&it.new));
+    Some(match change.filter(|_| step > 0) {
+        Some((_, change)) if change.leads() => format!(
+            "{text} under {}, with that entry recorded as stored on {:?}.",
+            among(&change.old),
+            change.holders(entry.index)
+        ),
         Some(_) => format!("{text}, as a follower and before any leader."),
         None => format!("{text}."),
+    })
+}
+
+/// This server's first change from step 1 on that meets the condition, and the number of its step.
+fn first_change<'a>(
+    run: &'a Steps,
+    id: NodeId,
+    holds: &dyn Fn(&Change) -> bool,
+) -> Option<(usize, &'a Change)> {
+    (1..run.len()).find_map(|step| {
+        let change = changes_in(run, step).into_iter().find(|it| it.id() == id && holds(it))?;
+        Some((step, change))
     })
 }
 
@@ -405,10 +426,6 @@ fn first(run: &Steps, holds: &dyn Fn(&State) -> bool) -> Option<usize> {
 /// The step since which the condition has held. One past the last step if it does not hold at the end.
 fn since(run: &Steps, holds: &dyn Fn(&State) -> bool) -> usize {
     run.iter().rposition(|(state, _)| !holds(state)).map_or(0, |position| position + 1)
-}
-
-fn when(step: usize) -> String {
-    if step == 0 { "before step 1".into() } else { format!("in step {step}") }
 }
 
 /// Whether this step is the firing of this server's timer.

@@ -16,6 +16,11 @@ pub(super) fn listed(items: &[String]) -> String {
 
 /// The text in lines of at most 80 columns. Each line after the first begins with `indent`.
 pub fn wrapped(text: &str, indent: &str) -> String {
+    if let Some((first, rest)) = text.split_once('\n') {
+        let rest = wrapped(&format!("{indent}{rest}"), indent);
+        return format!("{}\n{rest}", wrapped(first, indent));
+    }
+
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
         match lines.last_mut() {

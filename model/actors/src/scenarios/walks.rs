@@ -13,6 +13,7 @@ const WALK: Scenario = Scenario {
     name: "",
     witnesses: &[],
     is_monitored: true,
+    keeps_journals: false,
     servers: group(&[0, 1, 2]),
     voters: group(&[0, 1, 2]),
     learners: group(&[]),

@@ -3,12 +3,14 @@
 use stateright::Expectation;
 
 use super::browsing::{Choice, Place};
-use super::{Page, Position, Step};
-use crate::results::DEFAULT_SEED;
+use super::{Page, Position};
+use crate::Bug;
 use crate::results::commands::command_for_harm;
 use crate::results::diagram::diagram_of_steps;
 use crate::results::labels::background;
-use crate::{Bug, REFINES};
+use crate::results::rejections::broken_rules;
+use crate::results::story::words;
+use crate::results::{DEFAULT_SEED, Steps};
 
 /// Hides the parts of Stateright's page that would mislead. Its two lists of properties by state say
 /// "Safety holds" in every state off its own counterexample, broken or not. Its search replays the
@@ -39,14 +41,14 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
         Some(name) => {
             format!("<b style='color: #ff8787'>{name} is broken.</b> {}", (page.story)(name, &run))
         }
-        None if page.run.is_none() => invitation(page, &steps),
-        None => "No property is broken in this state.".into(),
+        None if page.run.is_none() && steps.is_empty() => invitation(page),
+        None => unharmed(page, &run),
     };
 
-    if let Some(text) = broken.and_then(|name| background(&page.scenario, page.bug, name)) {
+    if let Some(text) = background(&page.scenario, page.bug, &last.cluster()) {
         verdict += &format!("<br>{text}");
     }
-    if broken == Some(REFINES) {
+    if broken.is_some_and(|name| words(name, &run).may_be_harmless) {
         let command = command_for_harm(&page.scenario, page.bug, DEFAULT_SEED);
         verdict += &format!("<br>To look for harm, run <code>{command}</code>");
     }
@@ -88,11 +90,19 @@ fn planted(bug: Bug) -> String {
     }
 }
 
-fn invitation(page: &Page, steps: &[Step]) -> String {
-    if !steps.is_empty() {
-        return "No property is broken in this state. The page checks only the states that you visit."
-            .into();
+/// The page may list only some properties, while the monitor marks the steps of every run.
+fn unharmed(page: &Page, run: &Steps) -> String {
+    let mut text = "This state keeps the properties that are listed below the diagram.".to_owned();
+    if let Some(rules) = broken_rules(run) {
+        text += &format!(" But {rules}");
     }
+    if page.run.is_none() {
+        text += " The page checks only the states that you visit.";
+    }
+    text
+}
+
+fn invitation(page: &Page) -> String {
     format!(
         "Click an action on the left to take a step. The page checks only the states that you \
          visit. To check more, run the command without <code>explore</code>.<br>\

@@ -1,0 +1,168 @@
+//! What a rejected step wrote, sent and published, and what its server then has.
+//!
+//! These sentences repeat the journal. They do not say which of the facts is the wrong one.
+
+use quorate_spec::durable::{SnapshotWrite, Write};
+use quorate_spec::{Body, Durable, Entries, HardState, Outgoing, Params, ReadView};
+
+use super::change::{entry_at, memory, written};
+use super::labels::{answered, lasting, members, message, promise, snapshot, surplus, vote};
+use super::text::{count, listed};
+use crate::journal::{Change, Trigger};
+use crate::{Scenario, Server};
+
+/// The facts of this change, as sentences.
+pub(super) fn facts(scenario: &Scenario, change: &Change) -> String {
+    let mut facts = Vec::new();
+
+    input(change, &mut facts);
+    if change.trigger != Trigger::Restart {
+        effects(change, &mut facts);
+    }
+    storage(scenario, &change.new, &mut facts);
+    times(&scenario.params, change, &mut facts);
+
+    facts.join(" ")
+}
+
+/// The parts of the received message that the step's own sentence leaves out.
+fn input(change: &Change, facts: &mut Vec<String>) {
+    let Some(envelope) = change.received() else { return };
+    let id = change.id();
+
+    if envelope.to != id {
+        facts.push(format!("The message is for {id:?}'s former id."));
+    }
+
+    let body = &envelope.message.body;
+    if let Body::AppendEntries { entries, .. } = body {
+        facts.extend(configurations(entries).map(|it| format!("The message has {it}.")));
+    }
+    if let Body::PreVoteReply { round, .. } = body
+        && change.old.node.campaign().is_some_and(|campaign| campaign.round != *round)
+    {
+        facts.push("The message answers another round than the present one.".into());
+    }
+}
+
+fn effects(change: &Change, facts: &mut Vec<String>) {
+    let Change { effects, new, .. } = change;
+
+    let written = effects.persist.as_ref().map_or("nothing".into(), |it| write(&it.write));
+    facts.push(format!("{:?} writes {written}.", change.id()));
+
+    if effects.send.is_empty() {
+        facts.push("It sends nothing new.".into());
+    }
+    for Outgoing { needs, to, message: content } in &effects.send {
+        let pending = new.writes.iter().filter(|write| write.id <= *needs).count();
+        let when = match pending {
+            0 => "without waiting for a write".into(),
+            _ => format!("once its disk finishes {}", count(pending as u64, "write")),
+        };
+        facts.push(format!("It sends {to:?} {} {when}.", message(content)));
+    }
+
+    facts.push(match effects.publish {
+        Some(published) => format!("It publishes {}.", view(published)),
+        None => "It publishes nothing.".into(),
+    });
+}
+
+fn write(write: &Write) -> String {
+    let mut parts = Vec::from_iter(write.hard_state.map(hard_state));
+
+    parts.extend(write.snapshot.as_ref().map(|it| match it {
+        SnapshotWrite::Compact(taken) => format!("a snapshot {}", snapshot(taken)),
+        SnapshotWrite::Install(got) => {
+            format!("a snapshot {} in place of its whole log", snapshot(got))
+        }
+    }));
+
+    if let Some(log) = &write.log {
+        let entries = Vec::from_iter(log.entries.ids(log.keep));
+        parts.push(format!("{entries:?} after index {}", log.keep));
+        parts.extend(configurations(&log.entries));
+    }
+    listed(&parts)
+}
+
+fn configurations(entries: &Entries) -> impl Iterator<Item = String> {
+    entries.configurations.iter().map(|(at, it)| format!("the {} in entry {at}", members(it)))
+}
+
+fn view(view: ReadView) -> String {
+    let leader = view.leader.map_or("no leader".into(), |id| format!("leader {id:?}"));
+    let lease = view.lease_until.map_or("no lease".into(), |it| format!("a lease {}", lasting(it)));
+    format!("term {}, {leader}, commit {} and {lease}", view.term, view.commit_index)
+}
+
+/// The server's memory, and where its disk differs.
+fn storage(scenario: &Scenario, server: &Server, facts: &mut Vec<String>) {
+    let Server { node, disk, writes, .. } = server;
+    let memory = memory(server);
+    facts.push(format!("{:?}'s memory now has {}.", node.id(), contents(&memory)));
+
+    let written = written(server);
+    if written != memory {
+        let subject = if writes.is_empty() { "Its disk has" } else { "Its disk will have" };
+        facts.push(format!("{subject} {}.", contents(&written)));
+    } else if scenario.has_slow_disks
+        && let Some(missing) = surplus(&memory, disk)
+    {
+        facts.push(format!("Its disk still lacks {missing}."));
+    }
+
+    let durable = node.durable_index();
+    let end = disk.log.last();
+    let differs = entry_at(node.log(), durable).is_some_and(|entry| !disk.log.covers(entry));
+    if differs || durable > end.index.min(node.log().last().index) {
+        facts.push(format!(
+            "It considers its log durable up to {durable}, and the log on its disk ends at {end:?}."
+        ));
+    }
+}
+
+fn contents(state: &Durable) -> String {
+    let log = &state.log;
+    let has_snapshot = log.base().index.0 > 0;
+
+    let mut parts = vec![hard_state(state.hard_state)];
+    if has_snapshot {
+        parts.push(format!("a snapshot {}", snapshot(&log.snapshot())));
+    }
+    parts.push(format!("the log {:?}", Vec::from_iter(log.ids())));
+    if !has_snapshot || log.configurations().next().is_some() {
+        parts.push(format!("the {}", members(log.configuration())));
+    }
+    listed(&parts)
+}
+
+fn hard_state(state: HardState) -> String {
+    format!("term {} with {}", state.current_term, vote(state.voted_for))
+}
+
+/// The lease and the promise, beside the settings for their lengths.
+fn times(params: &Params, change: &Change, facts: &mut Vec<String>) {
+    let server = &change.new;
+
+    if let Some((until, lease)) = server.view.lease_until.zip(params.lease) {
+        facts.push(format!(
+            "Readers see a lease {}. The configured length of a lease is {}, and {:?} counts {}.",
+            lasting(until),
+            lease.duration,
+            change.id(),
+            answered(server)
+        ));
+    }
+
+    // Without leases, times would only distract from any other rule.
+    let guard = change.rejection().and_then(|it| it.guard);
+    if params.lease.is_some() || guard.is_some_and(|name| name.starts_with("promise")) {
+        let timeout = params.election_timeout;
+        let promise = promise(server).map_or("no promise".into(), |until| {
+            format!("a promise until {until}. An election timeout lasts {timeout}")
+        });
+        facts.push(format!("Its clock shows {}, and it has {promise}.", server.now));
+    }
+}
