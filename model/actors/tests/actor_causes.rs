@@ -407,7 +407,7 @@ fn two_commits_at_one_index_lead_back_to_the_vote_for_a_shorter_log() {
     run.ask("n2", "n1");
     let fatal = run.story("NoFatalError");
     assert_says(&fatal, &[&format!("n0 committed 1@t1 in step {first}"), "n2 won t2", &cause]);
-    assert_says(&run.lines[vote - 1], &["(last 0@t0)", "a vote for n2, the log [1@t1]"]);
+    assert_says(&run.lines[vote - 1], &["(last 0@t0)", "a vote for n2", "and the log [1@t1]."]);
 
     // After a crash, n1 no longer knows of the commit.
     run.take("n1 crashes");

@@ -40,6 +40,7 @@ fn a_vote_in_a_handover_breaks_no_promise_and_that_promise_shows_its_true_end() 
     assert_says(
         &printed("LeaseAfterAbort"),
         &[
+            "n0 records that it has sent a TimeoutNow",
             "n2 promises not to vote until 20",
             "clock 14, no lease, promise not to vote until 20",
             "during its promise until 20, which does not bind it in a handover",
@@ -92,6 +93,7 @@ fn a_rejected_step_shows_its_snapshot_and_what_it_wrote_sent_and_published() {
             "writes a snapshot up to 1@t1 with the voters {n0, n1, n2} in place of its whole log.",
             "It sends n0 AppendAccepted t1 up to 1 once its disk finishes 1 write.",
             "It publishes term 1, leader n0, commit 1 and no lease.",
+            "to n0: AppendAccepted t1 up to 1",
         ],
     );
 }

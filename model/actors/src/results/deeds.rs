@@ -104,6 +104,8 @@ fn election(change: &Change, news: &mut Vec<String>) {
 
     if old.node.is_leader() && !change.leads() {
         news.push("no longer leads".into());
+    } else if old.node.campaign().is_some() && new.node.role().name() == RoleName::Follower {
+        news.push("ends its campaign".into());
     }
 
     if term < old.node.current_term() {
@@ -123,15 +125,15 @@ fn election(change: &Change, news: &mut Vec<String>) {
 }
 
 fn vote(change: &Change, news: &mut Vec<String>) {
-    if let Some((candidate, term)) = change.vote() {
+    let cast = change.vote();
+    if let Some((candidate, term)) = cast {
         news.push(format!("votes for {} in {term:?}", whom(change.id(), candidate)));
-        return;
     }
 
     let earlier = change.old.node.voted_for().filter(|_| change.keeps_term());
     match (earlier, change.new.node.voted_for()) {
         (Some(candidate), None) => news.push(format!("forgets its vote for {candidate:?}")),
-        (_, now @ Some(candidate)) if now != earlier => {
+        (_, now @ Some(candidate)) if now != earlier && cast.is_none() => {
             news.push(format!("remembers a vote for {candidate:?}"))
         }
         _ => {}
@@ -169,14 +171,18 @@ fn right_to_campaign(server: &Server) -> &'static str {
     }
 }
 
-/// The step's own sentence only says that the leader times out.
 fn transfer(change: &Change, news: &mut Vec<String>) {
-    if let Some(old) = change.old.node.leadership()
-        && let Some(new) = change.new.node.leadership()
-        && let Some(transfer) = old.transfer
+    let Some(old) = change.old.node.leadership() else { return };
+    let Some(new) = change.new.node.leadership() else { return };
+
+    if let Some(transfer) = old.transfer
         && new.transfer.is_none()
     {
         news.push(format!("gives up its handover to {:?}", transfer.to));
+    }
+    if old.handed_over != new.handed_over {
+        let verb = if new.handed_over { "records" } else { "forgets" };
+        news.push(format!("{verb} that it has sent a TimeoutNow"));
     }
 }
 

@@ -3,9 +3,9 @@
 //! These sentences repeat the journal. They do not say which of the facts is the wrong one.
 
 use quorate_spec::durable::{SnapshotWrite, Write};
-use quorate_spec::{Body, Durable, Entries, HardState, Outgoing, Params, ReadView};
+use quorate_spec::{Body, Configuration, Durable, HardState, Index, Outgoing, Params, ReadView};
 
-use super::change::{entry_at, memory, written};
+use super::change::{entry_at, memory, progresses, written};
 use super::labels::{answered, lasting, members, message, promise, snapshot, surplus, vote};
 use super::text::{count, listed};
 use crate::journal::{Change, Trigger};
@@ -20,6 +20,7 @@ pub(super) fn facts(scenario: &Scenario, change: &Change) -> String {
         effects(change, &mut facts);
     }
     storage(scenario, &change.new, &mut facts);
+    peers(change, &mut facts);
     times(&scenario.params, change, &mut facts);
 
     facts.join(" ")
@@ -36,7 +37,8 @@ fn input(change: &Change, facts: &mut Vec<String>) {
 
     let body = &envelope.message.body;
     if let Body::AppendEntries { entries, .. } = body {
-        facts.extend(configurations(entries).map(|it| format!("The message has {it}.")));
+        let carried = entries.configurations.iter().map(configuration);
+        facts.extend(carried.map(|it| format!("The message has {it}.")));
     }
     if let Body::PreVoteReply { round, .. } = body
         && change.old.node.campaign().is_some_and(|campaign| campaign.round != *round)
@@ -55,10 +57,13 @@ fn effects(change: &Change, facts: &mut Vec<String>) {
         facts.push("It sends nothing new.".into());
     }
     for Outgoing { needs, to, message: content } in &effects.send {
-        let pending = new.writes.iter().filter(|write| write.id <= *needs).count();
-        let when = match pending {
+        let pending = new.writes.len();
+        let when = match new.writes.iter().filter(|write| write.id <= *needs).count() {
             0 => "without waiting for a write".into(),
-            _ => format!("once its disk finishes {}", count(pending as u64, "write")),
+            all if all == pending => {
+                format!("once its disk finishes {}", count(all as u64, "write"))
+            }
+            some => format!("once its disk finishes {some} of {pending} pending writes"),
         };
         facts.push(format!("It sends {to:?} {} {when}.", message(content)));
     }
@@ -82,13 +87,13 @@ fn write(write: &Write) -> String {
     if let Some(log) = &write.log {
         let entries = Vec::from_iter(log.entries.ids(log.keep));
         parts.push(format!("{entries:?} after index {}", log.keep));
-        parts.extend(configurations(&log.entries));
+        parts.extend(log.entries.configurations.iter().map(configuration));
     }
     listed(&parts)
 }
 
-fn configurations(entries: &Entries) -> impl Iterator<Item = String> {
-    entries.configurations.iter().map(|(at, it)| format!("the {} in entry {at}", members(it)))
+fn configuration((index, configuration): &(Index, Configuration)) -> String {
+    format!("the {} in entry {index}", members(configuration))
 }
 
 fn view(view: ReadView) -> String {
@@ -125,21 +130,36 @@ fn storage(scenario: &Scenario, server: &Server, facts: &mut Vec<String>) {
 
 fn contents(state: &Durable) -> String {
     let log = &state.log;
-    let has_snapshot = log.base().index.0 > 0;
+    let base = log.snapshot();
 
     let mut parts = vec![hard_state(state.hard_state)];
-    if has_snapshot {
-        parts.push(format!("a snapshot {}", snapshot(&log.snapshot())));
-    }
+    parts.push(match base.last.index {
+        Index::ZERO => format!("the initial {}", members(&base.configuration)),
+        _ => format!("a snapshot {}", snapshot(&base)),
+    });
     parts.push(format!("the log {:?}", Vec::from_iter(log.ids())));
-    if !has_snapshot || log.configurations().next().is_some() {
-        parts.push(format!("the {}", members(log.configuration())));
-    }
+    parts.extend(log.configurations().map(configuration));
     listed(&parts)
 }
 
 fn hard_state(state: HardState) -> String {
     format!("term {} with {}", state.current_term, vote(state.voted_for))
+}
+
+/// A leader's peers. No guard of the proof reads when they were heard, but the stricter claims do.
+fn peers(change: &Change, facts: &mut Vec<String>) {
+    if change.rejection().is_some_and(|it| it.guard.is_some()) {
+        return;
+    }
+
+    let leader = if change.new.node.is_leader() { &change.new } else { &change.old };
+    let peers = Vec::from_iter(progresses(leader).map(|(id, peer)| match peer.last_contact {
+        Some(_) => format!("{id:?} (recorded as heard)"),
+        None => format!("{id:?}"),
+    }));
+    if !peers.is_empty() {
+        facts.push(format!("As leader, it has tracked {}.", listed(&peers)));
+    }
 }
 
 /// The lease and the promise, beside the settings for their lengths.

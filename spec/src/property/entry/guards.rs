@@ -132,7 +132,7 @@ const SENTENCES: &[(Broken, &str)] = &[
     ("the leader's snapshot", "A leader sends only a snapshot of its own committed entries."),
     (
         "vote",
-        "Within a term, a vote changes only when the server grants a request. A later term clears the vote.",
+        "Within a term, a server keeps its vote, and gets one only by granting a request. A later term clears the vote.",
     ),
     ("vote on disk", "The disk has a vote before that vote leaves."),
     (

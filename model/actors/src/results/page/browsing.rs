@@ -12,6 +12,7 @@ use stateright::{Expectation, Model, Path, Property};
 
 use super::picture::picture;
 use super::{Page, Position, Step};
+use crate::results::labels::in_flight;
 
 /// For how many states the page remembers the possible steps.
 const REMEMBERED: usize = 10_000;
@@ -187,10 +188,8 @@ impl Debug for Place {
         for server in &cluster.actor_states {
             writeln!(f, "{server:?}\n")?;
         }
-        for envelope in cluster.network.iter_deliverable() {
-            let from = usize::from(envelope.src);
-            let to = usize::from(envelope.dst);
-            writeln!(f, "In flight from n{from} to n{to}: {:?}\n", envelope.msg)?;
+        for line in in_flight(&cluster) {
+            writeln!(f, "{line}\n")?;
         }
 
         for (expectation, name) in self.position.properties() {
