@@ -3,7 +3,9 @@
 mod bounds;
 mod change;
 mod commands;
+mod deeds;
 mod diagram;
+mod facts;
 mod labels;
 mod news;
 pub mod page;
@@ -16,7 +18,7 @@ mod text;
 
 pub use diagram::diagram;
 pub use labels::describe;
-pub use news::news;
+pub use news::{line, news, opening};
 pub use report::{Report, no_harm_found, steps, visited};
 pub use story::{Steps, story};
 pub use text::{grouped, wrapped};
