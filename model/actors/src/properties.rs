@@ -2,6 +2,7 @@
 
 use quorate_spec::{EntryId, Index, Term};
 
+use crate::results::story::{self, Steps, Words};
 use crate::witnesses::{Witness, stakes};
 use crate::{Bug, Group, RaftModel, Server, State, servers_of};
 
@@ -22,11 +23,19 @@ pub struct Invariant {
     pub needs_clocks: bool,
     /// Tests demand that one of these bugs breaks the property wherever it `holds`.
     pub bugs: &'static [Bug],
+    /// Says who breaks the property at the end of a run.
+    pub(crate) words: fn(&Steps) -> Option<Words>,
 }
 
 /// The fields that a property may leave out.
-const PLAIN: Invariant =
-    Invariant { name: "", condition: |_, _| false, witnesses: &[], needs_clocks: false, bugs: &[] };
+const PLAIN: Invariant = Invariant {
+    name: "",
+    condition: |_, _| false,
+    witnesses: &[],
+    needs_clocks: false,
+    bugs: &[],
+    words: |_| None,
+};
 
 /// If a state breaks several properties, its run is about the first. So harm stands before Refines.
 pub const PROPERTIES: &[Invariant] = &[
@@ -35,6 +44,7 @@ pub const PROPERTIES: &[Invariant] = &[
         condition: |_, state| two_leaders(state).is_none(),
         witnesses: &[("RivalInLeadersTerm", stakes::rival_in_leaders_term)],
         bugs: &[Bug::VotesTwice],
+        words: story::election_safety,
         ..PLAIN
     },
     Invariant {
@@ -42,6 +52,7 @@ pub const PROPERTIES: &[Invariant] = &[
         condition: |_, state| disjoint_quorums(state).is_none(),
         witnesses: &[("MajoritiesCouldMiss", stakes::majorities_could_miss)],
         bugs: &[Bug::NoJointConsensus],
+        words: story::quorum_intersection,
         ..PLAIN
     },
     Invariant {
@@ -49,6 +60,7 @@ pub const PROPERTIES: &[Invariant] = &[
         condition: |_, state| overtaken_lease(state).is_none(),
         witnesses: &[("RivalDuringLease", stakes::rival_during_lease)],
         bugs: &[Bug::LongLease],
+        words: story::lease_exclusive,
         ..PLAIN
     },
     Invariant {
@@ -57,6 +69,7 @@ pub const PROPERTIES: &[Invariant] = &[
         witnesses: &[("RivalOfHeardLeader", stakes::rival_of_heard_leader)],
         needs_clocks: true,
         bugs: &[Bug::NoPreVote],
+        words: story::non_disruption,
     },
     Invariant {
         name: "NoStaleRead",
@@ -66,6 +79,7 @@ pub const PROPERTIES: &[Invariant] = &[
         witnesses: &[("LeaderLags", stakes::leader_lags)],
         // The leader that lags may be a deposed one, or a new one.
         bugs: &[Bug::LongLease, Bug::LeaseBeforeOwnCommit],
+        words: story::no_stale_read,
         ..PLAIN
     },
     Invariant {
@@ -78,6 +92,7 @@ pub const PROPERTIES: &[Invariant] = &[
             ("RefusalAheadOfDisk", stakes::refusal_ahead_of_disk),
         ],
         bugs: &[Bug::IgnoresLogs],
+        words: story::commit_survives,
         ..PLAIN
     },
     Invariant {
@@ -85,6 +100,7 @@ pub const PROPERTIES: &[Invariant] = &[
         condition: |_, state| conflicting_commits(state).is_none(),
         witnesses: &[("LogsConflict", stakes::logs_conflict)],
         bugs: &[Bug::IgnoresLogs],
+        words: story::state_machine_safety,
         ..PLAIN
     },
     Invariant {
@@ -92,6 +108,7 @@ pub const PROPERTIES: &[Invariant] = &[
         condition: |_, state| servers_of(state).all(|s| s.past.fatal.is_none() && !s.past.panicked),
         witnesses: &[("LogsConflict", stakes::logs_conflict)],
         bugs: &[Bug::IgnoresLogs],
+        words: story::no_fatal_error,
         ..PLAIN
     },
     // Add your own properties here.
@@ -99,6 +116,7 @@ pub const PROPERTIES: &[Invariant] = &[
         name: REFINES,
         condition: |_, state| servers_of(state).all(|s| s.past.rejections.is_empty()),
         bugs: &[Bug::ForgetsVote],
+        words: story::refines,
         ..PLAIN
     },
 ];

@@ -361,7 +361,7 @@ fn prop_the_journals_add_no_step_and_remove_none() {
         let mut run = Run::start(scenario, "");
         run.wander(1);
 
-        let plain = model(run.model.cfg, Bug::None);
+        let plain = model(run.model.cfg.scenario, Bug::None);
         let mut state = plain.init_states().remove(0);
         for (replayed, action) in &run.steps {
             let possible = run.model.next_steps(replayed).len();

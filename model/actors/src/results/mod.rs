@@ -12,7 +12,7 @@ pub mod page;
 mod ranges;
 mod rejections;
 mod report;
-mod story;
+pub(crate) mod story;
 mod summary;
 mod text;
 

@@ -12,7 +12,7 @@ use crate::properties::{
     conflicting_commits, disjoint_quorums, disrupted_leader, hearers, losable_commit,
     overtaken_lease, stale_lease, two_leaders, voters_after_blackout,
 };
-use crate::{Action, Group, REFINES, Server, State, Timer, servers_of};
+use crate::{Action, Group, Invariant, Server, State, Timer, servers_of};
 
 /// Each state of a run, with the action that follows it. Step N leads to the state at position N.
 pub type Steps = [(State, Option<Action>)];
@@ -51,22 +51,15 @@ pub fn story(property: &str, run: &Steps) -> String {
 }
 
 pub(super) fn words(property: &str, run: &Steps) -> Words {
-    let words = match property {
-        "ElectionSafety" => election_safety(run),
-        "QuorumIntersection" => quorum_intersection(run),
-        "LeaseExclusive" => lease_exclusive(run),
-        "NonDisruption" => non_disruption(run),
-        "NoStaleRead" => no_stale_read(run),
-        "CommitSurvives" => commit_survives(run),
-        "StateMachineSafety" => state_machine_safety(run),
-        "NoFatalError" => no_fatal_error(run),
-        REFINES => refines(run),
-        _ => None,
+    let Some(invariant) = Invariant::named(property) else {
+        return format!("The last state of this run decides {property}.").into();
     };
-    words.unwrap_or_else(|| format!("The last state of this run decides {property}.").into())
+
+    let words = (invariant.words)(run);
+    words.unwrap_or_else(|| format!("{property} is false in the last state of this run.").into())
 }
 
-fn refines(run: &Steps) -> Option<Words> {
+pub(crate) fn refines(run: &Steps) -> Option<Words> {
     let step = first(run, &|state| servers_of(state).any(|it| !it.past.rejections.is_empty()))?;
     let text = format!(
         "The monitor rejects what happens {}. It checks the proof's rules and some stricter ones, so \
@@ -76,7 +69,7 @@ fn refines(run: &Steps) -> Option<Words> {
     Some(Words { may_be_harmless: true, ..text.into() })
 }
 
-fn quorum_intersection(run: &Steps) -> Option<Words> {
+pub(crate) fn quorum_intersection(run: &Steps) -> Option<Words> {
     let (a, b) = disjoint_quorums(end(run))?;
     let left = a.quorums.split(&b.quorums)?;
     let rest = Group::ALL.without(left);
@@ -125,7 +118,7 @@ fn smallest(group: Group, is_quorum: &dyn Fn(Group) -> bool) -> Group {
     kept
 }
 
-fn election_safety(run: &Steps) -> Option<Words> {
+pub(crate) fn election_safety(run: &Steps) -> Option<Words> {
     let (a, b) = two_leaders(end(run))?;
     let term = *a.past.led.intersection(&b.past.led).next()?;
     let (first, first_win) = election(run, id(a), term)?;
@@ -203,7 +196,7 @@ fn double_vote(run: &Steps, voter: NodeId, candidates: [NodeId; 2], term: Term) 
     text
 }
 
-fn lease_exclusive(run: &Steps) -> Option<Words> {
+pub(crate) fn lease_exclusive(run: &Steps) -> Option<Words> {
     let (holder, rival) = overtaken_lease(end(run))?;
     let until = lease(holder)?;
     let term = *rival.past.led.last()?;
@@ -263,7 +256,7 @@ fn promise_at_vote(run: &Steps, voter: NodeId, candidate: NodeId, term: Term) ->
     Some(format!("{text}, free of its promise not to vote, which {fate}."))
 }
 
-fn non_disruption(run: &Steps) -> Option<Words> {
+pub(crate) fn non_disruption(run: &Steps) -> Option<Words> {
     let (leader, led) = disrupted_leader(end(run))?;
     let begun = first(run, &|state| servers_of(state).any(|it| it.node.current_term() > led))?;
     let rival = servers_of(&run[begun].0).find(|it| it.node.current_term() > led)?;
@@ -284,7 +277,7 @@ fn non_disruption(run: &Steps) -> Option<Words> {
     Some(text.into())
 }
 
-fn no_stale_read(run: &Steps) -> Option<Words> {
+pub(crate) fn no_stale_read(run: &Steps) -> Option<Words> {
     stale_lease_read(run).or_else(|| stale_answer(run)).map(Words::from)
 }
 
@@ -321,7 +314,7 @@ fn stale_answer(run: &Steps) -> Option<String> {
     Some(text.trim_end().into())
 }
 
-fn commit_survives(run: &Steps) -> Option<Words> {
+pub(crate) fn commit_survives(run: &Steps) -> Option<Words> {
     let state = end(run);
     let (winner, entry) = losable_commit(state)?;
     let lacking = Group::of(servers_of(state).filter(|it| !it.disk.log.covers(entry)).map(id));
@@ -348,7 +341,7 @@ fn commit_survives(run: &Steps) -> Option<Words> {
     Some(text.into())
 }
 
-fn state_machine_safety(run: &Steps) -> Option<Words> {
+pub(crate) fn state_machine_safety(run: &Steps) -> Option<Words> {
     let [(_, first), (_, second)] = conflicting_commits(end(run))?;
     let text = format!(
         "Two different entries are committed at index {}. {} {}",
@@ -359,7 +352,7 @@ fn state_machine_safety(run: &Steps) -> Option<Words> {
     Some(text.into())
 }
 
-fn no_fatal_error(run: &Steps) -> Option<Words> {
+pub(crate) fn no_fatal_error(run: &Steps) -> Option<Words> {
     servers_of(end(run)).find_map(|server| fatal_error(run, server)).map(Words::from)
 }
 
