@@ -1,0 +1,50 @@
+"""Reads the rows of bugs.txt and actors.txt."""
+
+import re
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+HEAD = re.compile(r"(?P<slice>[\w=-]{2,}) (?P<file>\S+\.rs)(?P<mark> Refines)?(?P<flags> --\S.*)?")
+
+
+@dataclass(frozen=True)
+class Row:
+    """One bug: a head line, the text to replace, and its replacement."""
+
+    line: int
+    slice: str
+    file: str
+    needs_monitor: bool
+    flags: tuple[str, ...]
+    before: str
+    after: str
+
+
+def read_rows(listing: str, text: str) -> Iterator[Row]:
+    """The rows in the text of the file `listing`. Exits at the first line that fits no row."""
+    lines = enumerate(text.splitlines(), 1)
+
+    def code_after(sign: str, number: int) -> str:
+        _, line = next(lines, (number, ""))
+        if not re.match(re.escape(sign) + " .", line):
+            sys.exit(f"{listing}:{number}: this row is incomplete. Write `{sign} CODE` in this line.")
+        return line[2:]
+
+    for number, line in lines:
+        if not line.strip() or line.startswith("#"):
+            continue
+
+        head = HEAD.fullmatch(line)
+        if not head:
+            sys.exit(f"{listing}:{number}: `{line}` begins no row. Write `CHECK FILE`, or begin a comment with #.")
+
+        flags = tuple((head["flags"] or "").split())
+        if listing != "actors.txt" and (flags or head["mark"]):
+            sys.exit(f"{listing}:{number}: only actors.txt takes flags or Refines. End the line after the file.")
+        if "Refines" in flags:
+            sys.exit(f"{listing}:{number}: Refines follows a flag. Put the flags last.")
+
+        before = code_after("-", number + 1)
+        after = code_after("+", number + 2)
+        yield Row(number, head["slice"], head["file"], bool(head["mark"]), flags, before, after)
