@@ -242,7 +242,7 @@ fn an_acknowledgement_before_the_write_shows_and_so_does_what_the_crash_loses() 
         &[
             &format!("n0 committed 2@t1 in step {} under", run.lines.len()),
             "with that entry recorded as stored on {n0, n1}",
-            "The disks of {n1, n2} lack that entry",
+            "That entry is on no disk of {n1, n2}",
             "{n1, n2} could elect n1",
             &blame("n1", early, "AckDurability"),
         ],

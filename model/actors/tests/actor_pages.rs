@@ -22,6 +22,10 @@ impl Explorer {
     fn open(program: &str, arguments: &str) -> Explorer {
         let mut command = Command::new(program);
         command.args(["explore", "--address", "127.0.0.1:0"]).args(arguments.split_whitespace());
+        if program != PHANTOM {
+            command.arg("--threads=1");
+        }
+
         let mut program = command.stdout(Stdio::piped()).spawn().expect("the program starts");
 
         let lines = BufReader::new(program.stdout.as_mut().expect("a pipe")).lines();

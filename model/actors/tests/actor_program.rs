@@ -114,7 +114,7 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
         ("LongLease", "holds a lease until 14, and its clock shows only 13, but"),
         ("LongLease NoStaleRead", "so a read there misses the entry 2@t2"),
         (LOST_PROMISE, "lost in a crash"),
-        ("ChangesInOneStep ElectionSafety", "these two quorums share no server"),
+        ("ChangesInOneStep ElectionSafety", "these two groups share no server"),
         ("ForgetsVote", "Between these votes, n2 crashed in step 13"),
         ("install ForgetsVote", "n0 breaks a rule in step 10"),
         ("CountsOldVotes", "VoteGrant t1, and n0 counts votes of {n0, n1}, and leads t2"),

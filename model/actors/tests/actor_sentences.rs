@@ -5,6 +5,8 @@ use std::process::Command;
 /// The program's counterexample, on one line.
 fn printed(arguments: &str) -> String {
     let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
+    program.arg("--threads=1");
+
     let output = program.args(arguments.split(' ')).output().expect("the program starts");
     assert_eq!(output.status.code(), Some(1), "{arguments}");
 

@@ -19,7 +19,7 @@ pub(crate) fn limits() -> String {
     };
 
     let text = format!(
-        "--deep leaves out these scenarios for their size: {}. It also leaves out those that have 2 \
+        "--deep leaves out these default scenarios: {}. It also leaves out those that have 2 \
          messages in flight by default: {}.",
         names(1),
         names(2)

@@ -46,10 +46,29 @@ pub(crate) fn search_all(request: &Request) -> Result<Vec<Outcome>, &'static str
         outcomes
     })?;
 
-    // The run of a short walk is also the run of the full one.
-    let pairs = check.jobs.iter().zip(outcomes);
-    let kept = pairs.filter(|(job, outcome)| !job.is_short || outcome.run.is_some());
-    Ok(kept.map(|(_, outcome)| outcome).collect())
+    Ok(without_short_walks(&check.jobs, outcomes))
+}
+
+/// A full walk repeats its short one. So the short one counts only if it has a run, or if the time
+/// limit has ended the full one.
+fn without_short_walks(jobs: &[Job], outcomes: Vec<Outcome>) -> Vec<Outcome> {
+    let mut short_walks: Vec<Outcome> = Vec::new();
+    let mut kept = Vec::new();
+
+    for (job, mut outcome) in jobs.iter().zip(outcomes) {
+        if job.is_short && outcome.run.is_none() {
+            short_walks.push(outcome);
+            continue;
+        }
+
+        let short = short_walks.iter().find(|it| it.scenario.name == job.scenario.name);
+        if let Some(short) = short.filter(|_| outcome.is_interrupted) {
+            outcome.add_violations_of(short);
+            outcome.states = outcome.states.max(short.states);
+        }
+        kept.push(outcome);
+    }
+    kept
 }
 
 /// Short walks go first, because they find most bugs within seconds.

@@ -119,7 +119,7 @@ impl Request {
         for scenario in &mut self.named {
             let name = scenario.name;
             let Some(deep) = DEEP.iter().find(|it| it.name == name) else {
-                return Err(format!("--deep leaves out `{name}`. Use --in-flight 2 instead."));
+                return Err(format!("--deep leaves out `{name}`. Run it without --deep."));
             };
             *scenario = *deep;
         }

@@ -11,9 +11,17 @@ use super::text::{count, listed};
 use crate::journal::{Change, Trigger};
 use crate::{Scenario, Server};
 
-/// The facts of this change, as sentences.
-pub(super) fn facts(scenario: &Scenario, change: &Change) -> String {
+/// The facts of this change, as sentences. `earlier` has the changes before it in the same step.
+pub(super) fn facts(scenario: &Scenario, earlier: &[&Change], change: &Change) -> String {
     let mut facts = Vec::new();
+
+    for persist in earlier.iter().filter_map(|it| it.effects.persist.as_ref()) {
+        facts.push(format!(
+            "Earlier in this step, {:?} wrote {}.",
+            change.id(),
+            write(&persist.write)
+        ));
+    }
 
     input(change, &mut facts);
     if change.trigger != Trigger::Restart {

@@ -77,10 +77,18 @@ pub(crate) fn quorum_intersection(run: &Steps) -> Option<Words> {
 
     let first = possible_quorum(end(run), left, a);
     let second = possible_quorum(end(run), right, b);
-    let mut text = format!(
-        "{} under {}, and {} under {}: these two quorums share no server.",
-        first.deed, first.among, second.deed, second.among
-    );
+    let mut text = if id(a) == id(b) {
+        format!(
+            "{:?} takes both {left:?} and {right:?} for a quorum of {}, but they share no server.",
+            id(a),
+            first.among
+        )
+    } else {
+        format!(
+            "{} under {}, and {} under {}: these two quorums share no server.",
+            first.deed, first.among, second.deed, second.among
+        )
+    };
 
     for holder in Group::of([id(a), id(b)]).ids() {
         let members = &server(end(run), holder).quorums.members;
@@ -126,7 +134,7 @@ pub(crate) fn election_safety(run: &Steps) -> Option<Words> {
 
     let cause = match first.group.and(second.group).ids().next() {
         Some(voter) => double_vote(run, voter, [id(a), id(b)], term),
-        None => "these two quorums share no server".into(),
+        None => "these two groups share no server".into(),
     };
 
     let still_leads = |it: &Server| it.node.is_leader() && it.node.current_term() == term;
@@ -322,7 +330,7 @@ pub(crate) fn commit_survives(run: &Steps) -> Option<Words> {
     let electors = voters_after_blackout(state, winner);
     let electors = smallest(electors, &|group| members.is_quorum(|id| group.has(id)));
 
-    let mut text = format!("{} The disks of {lacking:?} lack that entry.", commit_of(run, entry)?);
+    let mut text = format!("{} That entry is on no disk of {lacking:?}.", commit_of(run, entry)?);
     for loser in lacking.ids() {
         let step = since(run, &|state| !server(state, loser).disk.log.covers(entry));
         if step > 0 {

@@ -1,7 +1,7 @@
 //! Looks for harm after only Refines has failed. The monitor stops a search at the first wrong step,
 //! which comes before its harm.
 
-use super::{Outcome, Search, Stage, Verdict};
+use super::{Outcome, Search, Stage};
 use crate::{RaftModel, without_monitor};
 
 /// How far a search without the monitor went, if it found no harm.
@@ -26,12 +26,7 @@ impl Search<'_> {
             self.breadth_first(&unmonitored, self.most_states, Stage::Harm).judge(&unmonitored)
         };
 
-        for (name, verdict) in &mut outcome.verdicts {
-            if second.says(name, Verdict::Violated) {
-                *verdict = Verdict::Violated;
-            }
-        }
-
+        outcome.add_violations_of(&second);
         if second.run.is_some() {
             outcome.run = second.run;
         } else if let Some(run) = &mut outcome.run {

@@ -98,6 +98,15 @@ impl Outcome {
     pub fn says(&self, name: &str, verdict: Verdict) -> bool {
         self.verdicts.contains(&(name, verdict))
     }
+
+    /// Takes only the violations from another search of the same scenario.
+    pub fn add_violations_of(&mut self, other: &Outcome) {
+        for (name, verdict) in &mut self.verdicts {
+            if other.says(name, Verdict::Violated) {
+                *verdict = Verdict::Violated;
+            }
+        }
+    }
 }
 
 /// What some states have shown.
