@@ -12,7 +12,8 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-actors");
 const LOST_PROMISE: &str = "ForgetsPromise LeaseExclusive --crashes 2";
 
 fn run(arguments: &str) -> Output {
-    Command::new(PROGRAM).args(arguments.split(' ')).output().expect("the program starts")
+    let mut program = Command::new(PROGRAM);
+    program.arg("--threads=1").args(arguments.split(' ')).output().expect("the program starts")
 }
 
 /// The exit code, and the report on the first scenario.
@@ -40,7 +41,9 @@ struct Explorer {
 impl Explorer {
     fn open(arguments: &str) -> Explorer {
         let mut command = Command::new(PROGRAM);
-        command.args(["explore", "--address=127.0.0.1:0"]).args(arguments.split_whitespace());
+        command
+            .args(["explore", "--threads=1", "--address=127.0.0.1:0"])
+            .args(arguments.split_whitespace());
         let mut program = command.stdout(Stdio::piped()).spawn().expect("the program starts");
         let lines = BufReader::new(program.stdout.as_mut().expect("a pipe")).lines();
         let lines = lines.map_while(Result::ok).take_while(|line| !line.starts_with("Press"));
@@ -111,10 +114,10 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
         ("LongLease", "holds a lease until 14, and its clock shows only 13, but"),
         ("LongLease NoStaleRead", "so a read there misses the entry 2@t2"),
         (LOST_PROMISE, "lost in a crash"),
-        ("ChangesInOneStep ElectionSafety", "these two quorums share no server"),
-        ("ForgetsVote", "crashed, and voted for both"),
-        ("install ForgetsVote", "In step 10, n0 breaks the rule `hard_state_to_write`"),
-        ("CountsOldVotes", "vote was of an earlier term"),
+        ("ChangesInOneStep ElectionSafety", "these two groups share no server"),
+        ("ForgetsVote", "Between these votes, n2 crashed in step 13"),
+        ("install ForgetsVote", "n0 breaks a rule in step 10"),
+        ("CountsOldVotes", "VoteGrant t1, and n0 counts votes of {n0, n1}, and leads t2"),
         ("LeaseBeforeOwnCommit LinearizableRead", "so a read there misses the entry"),
         ("race3 VotesTwice ElectionSafety --seed 2", "explore race3 VotesTwice --seed 2"),
     ] {
