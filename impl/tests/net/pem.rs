@@ -22,7 +22,8 @@ fn no_error_quotes_a_malformed_key_in_any_file() {
     let running = read(&root, &chain, &key).expect("the files match");
     assert_eq!(format!("{running:?}"), "Tls { .. }");
 
-    let one_line = "BEGIN and END must each stand on a line of their own";
+    let one_line =
+        "the file is damaged or truncated. BEGIN and END must each stand on a line of their own";
     let damaged = "the text between BEGIN and END is damaged or encrypted";
     for (malformed, cause) in [
         (key.replace('\n', " "), one_line),
@@ -89,6 +90,48 @@ fn a_damaged_part_that_was_joined_refuses_nothing_and_hides_no_other_part() {
 fn an_authority_in_a_comment_is_not_trusted() {
     let authority = Authority::new();
     let (chain, key) = authority.pem(1, 4000);
-    let roots = format!("{}# {}", Authority::new().root_pem(), authority.root_pem());
-    assert!(!is_trusted(&roots, &chain, &key));
+    let other = Authority::new().root_pem();
+
+    for between in [
+        "\n# ",
+        "\n-----",
+        "\r-----",
+        "\n# ------",
+        "\n----- OLD ----- ",
+        "\n# \u{feff}",
+        "\n\u{feff}-----",
+        "\n# -----END CERTIFICATE-----",
+        "\n----------END CERTIFICATE-----",
+        "\n# -----BEGIN CERTIFICATE----- AAAA -----END CERTIFICATE-----",
+        "-",
+        "-----",
+        " # -----",
+        " # -----END CERTIFICATE-----",
+    ] {
+        let roots = [other.trim_end(), &authority.root_pem()].join(between);
+        assert!(!is_trusted(&roots, &chain, &key), "{between:?}");
+    }
+}
+
+#[test]
+fn a_disabled_part_hides_no_part_after_it() {
+    let authority = Authority::new();
+    let (old_chain, old_key) = authority.pem(1, 4000);
+    let (chain, key) = authority.pem(1, 4000);
+    let other = Authority::new().root_pem();
+
+    for between in ["", "\n", "\n# ------\n"] {
+        let replace = |old: &str, new: &str| format!("-----{}{between}{new}", old.trim_end());
+        let roots = replace(&other, &authority.root_pem());
+        assert!(is_trusted(&roots, &replace(&old_chain, &chain), &key), "{between:?}");
+        assert!(is_trusted(&roots, &chain, &replace(&old_key, &key)), "{between:?}");
+    }
+}
+
+#[test]
+fn a_first_part_on_one_line_hides_no_part_that_was_joined_to_it() {
+    let authority = Authority::new();
+    let (chain, key) = authority.pem(1, 4000);
+    let roots = Authority::new().root_pem().replace('\n', " ") + &authority.root_pem();
+    assert!(is_trusted(&roots, &chain, &key));
 }
