@@ -106,7 +106,12 @@ impl Restore {
 
 /// A restore reads its backup twice, so the standard input needs a copy.
 fn open(file: &Path) -> io::Result<File> {
-    let is_dash = file == Path::new("-") && !io::stdin().is_terminal();
+    let is_dash = file == Path::new("-");
+    if is_dash && io::stdin().is_terminal() {
+        // In older releases, `backup -` wrote the file `./-`.
+        return File::open(file).map_err(blame_terminal);
+    }
+
     let is_pipe = file == Path::new("/dev/stdin") && !file.is_file();
     if !is_dash && !is_pipe {
         return File::open(file);
@@ -115,6 +120,18 @@ fn open(file: &Path) -> io::Result<File> {
     let mut copy = temporary()?;
     io::copy(&mut io::stdin(), &mut copy).map_err(blame_temporary_folder)?;
     Ok(copy)
+}
+
+/// Without a file named `-`, the operator has meant the standard input.
+fn blame_terminal(error: io::Error) -> io::Error {
+    if error.kind() != io::ErrorKind::NotFound {
+        return error;
+    }
+
+    io::Error::other(
+        "the standard input is a terminal, and there is no file ./-. Redirect the input from a \
+         backup, and leave out -t under `ssh -t` or `kubectl exec -t`",
+    )
 }
 
 /// Prints a result. It goes to the standard error if the standard output has the backup.

@@ -171,6 +171,23 @@ fn on_a_terminal_a_restore_takes_the_dash_for_a_file() {
     assert!(code == Some(0) && shown.contains("Restored 1 key"), "{shown}");
 }
 
+#[test]
+fn a_restore_blames_the_terminal_only_for_a_dash_that_is_no_file() {
+    if !has("script", "bsdutils") {
+        return;
+    }
+    let cluster = Cluster::plan_founding("pipes", &[1]);
+
+    let (code, shown) = on_terminal(&cluster, "$Q restore -");
+    assert_eq!(code, Some(1), "{shown}");
+    assert!(shown.contains("input is a terminal") && shown.contains("ssh -t"), "{shown}");
+
+    for line in ["$Q restore ./-", "echo | $Q restore -", "echo > ./-; $Q restore -"] {
+        let (code, shown) = on_terminal(&cluster, line);
+        assert!(code == Some(1) && !shown.contains("terminal"), "{line}: {shown}");
+    }
+}
+
 /// No file can grow after these words, as on a full disk. Pipes still work.
 const WITHOUT_ROOM: &str = "trap '' XFSZ; ulimit -f 0;";
 
