@@ -83,25 +83,29 @@ impl KeyValueServer {
     pub(crate) fn reload(&self, options: &ServeOptions) {
         let Credentials { security, access, authority } = &self.credentials;
 
-        match access.reload(&options.access) {
-            Ok(()) => info!(
-                "reloaded the password and the certificate for clients, as far as there are any"
-            ),
-            Err(error) => {
-                warn!(%error, "cannot reload the files for clients, so the old password and certificate stay")
-            }
+        if let Err(error) = access.reload(&options.access) {
+            warn!(%error, "cannot reload the files for clients, so the old password and certificate stay");
         }
 
-        let Security::Tls(used) = security else { return };
-        match options.tls.reload(used) {
-            Ok(()) => {
-                if let Some(pem) = options.tls.authority() {
-                    authority.read(&pem);
+        if let Security::Tls(used) = security {
+            match options.tls.reload(used) {
+                Ok(()) => {
+                    if let Some(pem) = options.tls.authority() {
+                        authority.read(&pem);
+                    }
                 }
-                info!("reloaded the certificates");
+                Err(error) => warn!(%error, "cannot reload the certificates, so the old ones stay"),
             }
-            Err(error) => warn!(%error, "cannot reload the certificates, so the old ones stay"),
+        } else if options.access.is_empty() {
+            warn!(
+                "the node has no file to reload: it started without a password file or a certificate"
+            );
         }
+
+        info!(
+            "open connections stay, even with an old password or certificate: restart the node to \
+             close them. Changed settings need a restart too"
+        );
     }
 
     /// Waits until the node stops by itself, for example because its disk is full, or until a task of the server fails.

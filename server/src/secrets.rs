@@ -4,6 +4,8 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use tracing::warn;
+
 /// It begins with dashes, so clap treats it like the text that it replaces.
 const HIDDEN_PEM: &str = "-----PEM text in place of a file name-----";
 
@@ -28,11 +30,26 @@ pub(crate) fn hide_secret(word: OsString) -> OsString {
 /// A PEM file without what editors add: byte order marks, the zeros of UTF-16, and spaces around lines.
 pub(crate) fn read_pem(flag: &str, file: &Path) -> Result<Vec<u8>, String> {
     let bytes = read_secret(flag, file)?;
-    let ascii: Vec<u8> = bytes.iter().copied().filter(|byte| (1..128).contains(byte)).collect();
+    if String::from_utf8_lossy(&bytes).split(['\r', '\n']).any(has_ignored_mark) {
+        warn!(
+            file = %file.display(),
+            "a mark outside ASCII before -----BEGIN does not disable that part of a PEM file: \
+             delete the part, or the mark"
+        );
+    }
 
+    let ascii: Vec<u8> = bytes.iter().copied().filter(|byte| (1..128).contains(byte)).collect();
     let lines = ascii.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
     let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
-    Ok(quorate::tcp::tls::separate_pem(&lines.join(&b'\n')))
+    Ok(lines.join(&b'\n'))
+}
+
+/// Whether BEGIN follows text that looks like a comment, but that [`read_pem`] removes entirely.
+fn has_ignored_mark(line: &str) -> bool {
+    let Some((before, _)) = line.split_once("-----BEGIN ") else { return false };
+
+    let is_visible = before.chars().any(|it| !it.is_whitespace() && it != '\u{feff}');
+    is_visible && !before.chars().any(|it| it.is_ascii_graphic())
 }
 
 /// Reads a file, which the error calls "the `kind` file".

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use clap::Args;
+use quorate::tcp::tls::separate_pem;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
-use tracing::warn;
+use tracing::{info, warn, warn_span};
 
 use super::certificate;
 use crate::CommandError;
@@ -62,16 +63,31 @@ impl ClientAccess {
         Ok(ClientAccess(RwLock::new(files.read()?)))
     }
 
+    /// Logs the names of the files that now count.
     /// Clients that are connected stay. After an error, the old password and certificate stay too.
     pub(crate) fn reload(&self, files: &AccessFiles) -> Result<(), CommandError> {
         let mut read = files.read()?;
         let old = self.now();
-        if old.has_valid_certificate() && !read.has_valid_certificate() {
+        let keeps_certificate = old.has_valid_certificate() && !read.has_valid_certificate();
+        if keeps_certificate {
             warn!("the old certificate for clients stays, because it is still valid");
             read.tls = old.tls;
         }
 
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = read;
+
+        if let Some(file) = &files.password_file {
+            info!("reloaded the password from {}", file.display());
+        }
+        if let (Some(chain), Some(key)) = (&files.clients_certificate, &files.clients_key)
+            && !keeps_certificate
+        {
+            info!(
+                "reloaded the certificate for clients from {} and {}",
+                chain.display(),
+                key.display()
+            );
+        }
         Ok(())
     }
 
@@ -116,6 +132,10 @@ impl ClientCredentials {
 }
 
 impl AccessFiles {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.password_file.is_none() && self.clients_certificate.is_none()
+    }
+
     fn read(&self) -> Result<ClientCredentials, CommandError> {
         let password = self.read_password()?;
         let tls = match (&self.clients_certificate, &self.clients_key) {
@@ -178,11 +198,7 @@ fn digests(text: &[u8], source: &str) -> Result<Arc<[blake3::Hash]>, String> {
 
 /// A wrong date is no error: the cluster needs this node, and some clients verify no certificate.
 fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
-    let certificates: Result<Vec<_>, _> =
-        CertificateDer::pem_slice_iter(&read_pem("--clients-certificate", chain)?).collect();
-    let certificates = certificates.ok().filter(|all| !all.is_empty());
-    let certificates = certificates
-        .ok_or(format!("{} holds no certificate in the PEM format", chain.display()))?;
+    let certificates = read_chain(chain)?;
 
     let own = certificates[0].clone();
     let expires = certificate::expiry(&certificates);
@@ -190,10 +206,7 @@ fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
         warn!("clients would refuse the --clients-certificate {}: {why}", chain.display());
     }
 
-    let pem = read_pem("--clients-key", key)?;
-    let private = PrivateKeyDer::from_pem_slice(&pem).map_err(|_| {
-        format!("{} holds no unencrypted private key in the PEM format", key.display())
-    })?;
+    let private = read_key(key)?;
 
     #[allow(deprecated, reason = "docs/internals/dependencies.md says why TLS stays with ring")]
     let builder = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
@@ -202,4 +215,42 @@ fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
         format!("cannot use {} with {}: {error}", chain.display(), key.display())
     })?;
     Ok(ClientTls { acceptor: Arc::new(config).into(), own, expires })
+}
+
+/// Returns at least one certificate.
+fn read_chain(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let text = read_separated("--clients-certificate", file)?;
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
+
+    let chain = chain.map_err(|_| damaged(file))?;
+    if chain.is_empty() {
+        return Err(format!("{} holds no certificate in the PEM format", file.display()));
+    }
+    Ok(chain)
+}
+
+fn read_key(file: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    let text = read_separated("--clients-key", file)?;
+
+    PrivateKeyDer::from_pem_slice(&text).map_err(|error| match error {
+        pem::Error::NoItemsFound => {
+            format!("{} holds no unencrypted private key in the PEM format", file.display())
+        }
+        // The older form of an encrypted key has headers, which are no base64.
+        pem::Error::Base64Decode(_) => {
+            format!("{} is damaged or encrypted: give a whole, unencrypted key", file.display())
+        }
+        _ => damaged(file),
+    })
+}
+
+/// A PEM file as rustls needs it. A warning about a skipped part names the file.
+fn read_separated(flag: &str, file: &Path) -> Result<Vec<u8>, String> {
+    let text = read_pem(flag, file)?;
+    Ok(warn_span!("reading", file = %file.display()).in_scope(|| separate_pem(&text)))
+}
+
+/// The parser's own errors quote the file, which may hold a private key.
+fn damaged(file: &Path) -> String {
+    format!("{} is damaged or truncated: copy it again, with its line ends", file.display())
 }

@@ -9,8 +9,11 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate::clock::span;
+use quorate::tcp::tls::separate_pem;
 use quorate::tcp::{Addresses, ClusterId, Security, Tls, TlsError};
 use quorate::{Begin, Builder, Limits, NodeId, Params, ReadLevel, SessionLimits, Site};
+use tracing::info;
+use tracing::subscriber::{NoSubscriber, with_default};
 
 use super::access::AccessFiles;
 use super::memory;
@@ -271,15 +274,22 @@ impl TlsFiles {
         Tls::from_pem(&authority, &chain, &key).map(Security::Tls).map_err(|it| self.explain(&it))
     }
 
-    /// Gives a running node what the files contain now.
+    /// Gives a running node what the files contain now, and logs their names.
     pub(crate) fn reload(&self, used: &Tls) -> Result<(), CommandError> {
         let Some([authority, chain, key]) = self.read()? else { return Ok(()) };
-        used.reload(&authority, &chain, &key).map_err(|it| self.explain(&it))
+        used.reload(&authority, &chain, &key).map_err(|it| self.explain(&it))?;
+
+        info!("reloaded the certificates. {}", self.names());
+        Ok(())
     }
 
     /// The file of the authority, if there is one.
     pub(crate) fn authority(&self) -> Option<Vec<u8>> {
-        read_pem("--authority", self.authority.as_ref()?).ok()
+        // The first reading, for `Tls`, has logged this file's warnings.
+        with_default(NoSubscriber::new(), || {
+            let pem = read_pem("--authority", self.authority.as_ref()?).ok()?;
+            Some(separate_pem(&pem))
+        })
     }
 
     fn read(&self) -> Result<Option<[Vec<u8>; 3]>, String> {
@@ -296,8 +306,13 @@ impl TlsFiles {
 
     /// Adds the names of the files, which the library does not know.
     fn explain(&self, error: &TlsError) -> CommandError {
+        format!("{error}. {}", self.names()).into()
+    }
+
+    /// A sentence that names the three files.
+    fn names(&self) -> String {
         let files = [&self.authority, &self.certificate, &self.key].into_iter().flatten();
         let names: Vec<_> = files.map(|file| file.to_string_lossy()).collect();
-        format!("{error}. The authority, certificate and key are {}", names.join(", ")).into()
+        format!("The authority, certificate and key are {}", names.join(", "))
     }
 }

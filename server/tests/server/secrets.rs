@@ -107,6 +107,31 @@ fn a_start_names_a_malformed_file_and_does_not_quote_it() {
 }
 
 #[test]
+fn a_truncated_file_is_called_damaged_and_a_file_of_the_wrong_kind_is_not() {
+    let files = SecretFiles::new();
+
+    for flag in PEM_FLAGS {
+        let (right, wrong) = match flag.ends_with("key") {
+            true => (&files.key, &files.certificate),
+            false => (&files.certificate, &files.key),
+        };
+
+        // The file ends within BEGIN, within the content, or within END.
+        for length in [15, 150, right.len() - 4] {
+            files.write(flag, &[&files.certificate[..], &right[..length]].concat());
+            let error = files.error_of(&mut files.serve());
+            assert!(error.contains("is damaged"), "{flag}: {error}");
+        }
+
+        files.write(flag, wrong);
+        let error = files.error_of(&mut files.serve());
+        let is_missing = error.contains("no certificate") || error.contains("no unencrypted");
+        assert!(is_missing && !error.contains("damaged"), "{flag}: {error}");
+        files.repair(flag);
+    }
+}
+
+#[test]
 fn a_reload_quotes_no_malformed_file() {
     let mut files = SecretFiles::new();
     files.write("password-file", PASSWORD);
