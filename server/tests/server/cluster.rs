@@ -194,6 +194,18 @@ impl Cluster {
         }
     }
 
+    /// Sends SIGHUP, and returns what the node logs until the last line of its reload.
+    pub(crate) fn reload(&self, id: u64) -> String {
+        // SIGHUP ends a process that has only just begun.
+        eventually("the node runs", || self.log(id).find("the node runs"));
+        let before = self.log(id).len();
+
+        self.signal(id, "HUP");
+        eventually("the reload ends", || {
+            Some(self.log(id).split_off(before)).filter(|it| it.contains("open connections stay"))
+        })
+    }
+
     /// Whether every thread of the node has stopped. Without `/proc`, that is assumed.
     fn is_frozen(&self, id: u64) -> bool {
         let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", self.process_id(id))) else {
@@ -332,7 +344,10 @@ impl Cluster {
 
     /// `quorate` with these arguments and the admin interface of node `id`.
     pub(crate) fn command(&self, id: u64, arguments: &[&str]) -> Command {
-        let admin = format!("127.0.0.1:{}", self.nodes[&id].admin);
+        // With TLS, the command needs the id to verify the node's certificate.
+        let node =
+            if arguments.contains(&"--authority") { format!("{id}=") } else { String::new() };
+        let admin = format!("{node}127.0.0.1:{}", self.nodes[&id].admin);
         let mut command = Command::new(&self.operator);
         command.args(arguments).args(["--cluster", &self.name, "--admin", &admin]);
         command
