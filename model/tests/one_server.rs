@@ -77,6 +77,14 @@ fn every_check_has_its_pinned_result_and_all_witnesses_occur() {
     }
 }
 
+/// The gate skips the test of all checks, and only these two have the added inputs.
+#[test]
+fn the_checks_of_the_added_inputs_have_their_pinned_results() {
+    let (code, text, errors) = run("check one-server-added one-server-random-added");
+    assert_eq!(code, 0, "{text}{errors}");
+    assert!(text.contains("2 one-server checks as expected"), "{text}");
+}
+
 #[test]
 fn a_node_accepts_the_settings_of_every_check() {
     for check in one_server::all() {

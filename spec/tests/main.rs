@@ -4,6 +4,7 @@
 
 mod abstractions;
 mod added;
+mod added_inputs;
 mod check_quorum;
 mod claims;
 mod common;

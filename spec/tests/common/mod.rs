@@ -97,6 +97,17 @@ pub(crate) fn append(prev: EntryId, terms: &[u64], leader_commit: u64) -> Body {
     Body::AppendEntries { prev, entries, leader_commit: Index(leader_commit) }
 }
 
+/// An AppendEntries with one configuration entry of `term`.
+pub(crate) fn append_configuration(
+    prev: EntryId,
+    term: u64,
+    configuration: Configuration,
+    leader_commit: u64,
+) -> Body {
+    let entries = Entries::of_configuration(prev.index, Term(term), configuration);
+    Body::AppendEntries { prev, entries, leader_commit: Index(leader_commit) }
+}
+
 pub(crate) fn heartbeat(prev: EntryId, leader_commit: u64) -> Body {
     append(prev, &[], leader_commit)
 }
@@ -136,6 +147,11 @@ pub(crate) fn read_index_reply(token: u64, index: u64) -> Body {
 pub(crate) fn served(effects: &Effects) -> Vec<(u64, u64)> {
     let index = |read: &ReadAnswer| read.outcome.ok().map(|index| (read.token.0, index.0));
     effects.reads.iter().filter_map(index).collect()
+}
+
+/// The receiver and the body of each message that the step sends.
+pub(crate) fn sent(effects: &Effects) -> Vec<(u64, Body)> {
+    effects.send.iter().map(|it| (it.to.0, it.message.body.clone())).collect()
 }
 
 /// The write that the only reply has to wait for.

@@ -2,9 +2,9 @@
 
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::{
-    AppendOutcome, Body, Configuration, Duration, Entries, EntryId, Envelope, Index, Input,
-    Instant, Kind, Limit, Message, Node, NodeId, Params, RoleName, Snapshot, Stamp, Target, Term,
-    Token, WriteId,
+    AddedBody, AddedEnvelope, AddedInput, AppendOutcome, Body, Configuration, Duration, Entries,
+    EntryId, Envelope, Index, Input, Instant, Kind, Limit, Message, Node, NodeId, Params, RoleName,
+    Snapshot, Stamp, Target, Term, Token, WriteId,
 };
 
 use super::dice::Dice;
@@ -134,6 +134,33 @@ impl Turn {
             _ => Move::Input(Input::Receive(some_envelope(&mut dice, node))),
         };
         (chosen, draw)
+    }
+}
+
+/// One of the four added inputs, for a server in this state.
+pub(crate) fn some_added_input(dice: &mut Dice, node: &Node) -> AddedInput {
+    let entry = some_entry(dice, node);
+    let term = some_term(dice, node);
+    // This may be the server itself, or a stranger.
+    let peer = NodeId(1 + dice.below(5));
+
+    match dice.below(4) {
+        0 => AddedInput::Committed { entry, term },
+        1 => AddedInput::SendSnapshot {
+            to: peer,
+            index: dice.pick(&[entry.index, node.commit_index()]),
+        },
+        2 => AddedInput::ReceiveWithoutSnapshot(some_envelope(dice, node)),
+        _ => {
+            let to = NodeId(if dice.one_in(50) { 2 } else { 1 });
+            let body = match dice.below(4) {
+                0 => AddedBody::RemovalInquiry,
+                1 => AddedBody::RemovalInquiryReply { asked_in: term, granted: dice.one_in(2) },
+                2 => AddedBody::SnapshotCopy(Snapshot::new(entry, voters(&[1, 2, 3]))),
+                _ => AddedBody::SnapshotLost(entry),
+            };
+            AddedInput::Receive(AddedEnvelope { from: peer, to, term, body })
+        }
     }
 }
 

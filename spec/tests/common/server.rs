@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use quorate_spec::property::Claim;
 use quorate_spec::property::history::{Event, asked};
 use quorate_spec::property::reads::{published_in_time, waits_for};
 use quorate_spec::property::refines::{may_serve, refines_at};
 use quorate_spec::property::step::{broken_by_restart, broken_by_step_at};
+use quorate_spec::property::{Claim, TakenStep};
 use quorate_spec::role::{Leadership, Progress};
 use quorate_spec::{
-    Body, Configuration, Durable, Effects, EntryId, Envelope, HardState, Input, Instant, Limit,
-    Log, Message, Moment, Node, NodeId, Outgoing, Params, Persist, Protocol, ReadView, Role,
-    RoleName, Sound, Term, Token,
+    AddedInput, AddedOutgoing, AnyInput, Body, Configuration, Durable, Effects, EntryId, Envelope,
+    HardState, Input, Instant, Limit, Log, Message, Moment, Node, NodeId, Outgoing, Params,
+    Persist, Protocol, ReadView, Role, RoleName, Sound, Term, Token,
 };
 
 use super::{
@@ -108,6 +108,24 @@ impl Server {
         assert!(broken.is_empty(), "{input:?} breaks {broken:?}\n{before:?}\n{:?}", self.node);
         self.writes.extend(effects.persist.clone());
         effects
+    }
+
+    /// Feeds an added input to the server, and checks the step. Also returns the added messages.
+    pub(crate) fn step_added(&mut self, input: AddedInput) -> (Effects, Vec<AddedOutgoing>) {
+        let before = &self.node.clone();
+        let input = &AnyInput::Added(input);
+        let now = Instant(self.now);
+        let moment = Moment { now, draw: self.draw };
+        let mut effects = Effects::default();
+        let added = self.protocol.step_any(&mut self.node, moment, input.clone(), &mut effects);
+
+        let taken =
+            TakenStep { now, before, input, after: &self.node, effects: &effects, added: &added };
+        let finding = taken.judge(&self.protocol.params);
+        assert!(finding.claims.is_empty(), "{finding}: {taken:?}");
+
+        self.writes.extend(effects.persist.clone());
+        (effects, added)
     }
 
     /// Whether each read is answered at most once, and the server remembers it until then.

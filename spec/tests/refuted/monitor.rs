@@ -8,13 +8,14 @@ use quorate_spec::monitor::{BrokenStep, Monitor, Observation};
 use quorate_spec::property::Claim;
 use quorate_spec::rules::{Pledge, Unwritten};
 use quorate_spec::{
-    Body, Configuration, Durable, Duration, Effects, Entries, Envelope, Index, Input, Instant,
-    Kind, Lease, Message, Moment, Node, NodeId, Params, Protocol, Refusal, Rules, Sound, Term,
-    WriteId,
+    AddedInput, Body, Configuration, Durable, Duration, Effects, Entries, Envelope, Index, Input,
+    Instant, Kind, Lease, Message, Moment, Node, NodeId, Params, Protocol, Refusal, Rules, Sound,
+    Term, WriteId,
 };
 
 use super::{VotesAgain, broken_rules};
-use crate::common::script::{BEGIN, Move, Start, Turn};
+use crate::common::dice::Dice;
+use crate::common::script::{BEGIN, Move, Start, Turn, some_added_input};
 use crate::common::*;
 
 type Checked = Result<(), Box<BrokenStep>>;
@@ -56,6 +57,14 @@ impl<R: Rules> Watched<R> {
         self.play((Move::Input(input), 0))
     }
 
+    fn step_added(&mut self, input: AddedInput) -> Checked {
+        let moment = Moment { now: Instant(self.now), draw: 0 };
+        let mut effects = Effects::default();
+        let added =
+            self.protocol.step_any(&mut self.node, moment, input.clone().into(), &mut effects);
+        self.monitor.step_any(moment, input.into(), &self.node, &effects, &added)
+    }
+
     fn receive(&mut self, from: u64, term: u64, body: Body) -> Checked {
         let message = Message::new(Term(term), body);
         self.step(Input::Receive(Envelope { from: n(from), to: n(1), message }))
@@ -80,9 +89,10 @@ impl<R: Rules> Watched<R> {
     }
 }
 
-/// Plays seeded random scripts until the monitor objects.
+/// Plays seeded random scripts, with added inputs between their turns, until the monitor objects.
 fn random_scripts<R: Rules>(rules: impl Fn() -> R, scripts: usize) -> Checked {
     let random = &mut Gen::from_size_and_seed(60, 40);
+    let dice = &mut Dice(40);
     for script in 0..scripts {
         let begun = Start::arbitrary(random).server();
         let mut server = Watched::start(rules(), begun.protocol.params, begun.disk)?;
@@ -94,13 +104,16 @@ fn random_scripts<R: Rules>(rules: impl Fn() -> R, scripts: usize) -> Checked {
         }
         for turn in Vec::<Turn>::arbitrary(random) {
             server.play(turn.resolve(&server.node))?;
+            if dice.one_in(8) {
+                server.step_added(some_added_input(dice, &server.node))?;
+            }
         }
     }
     Ok(())
 }
 
 #[test]
-fn no_input_makes_the_monitor_stop_a_correct_server() {
+fn prop_no_input_makes_the_monitor_stop_a_correct_server() {
     assert_eq!(random_scripts(|| Sound, 10_000), Ok(()));
 }
 
