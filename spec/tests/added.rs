@@ -3,7 +3,7 @@
 use quorate_spec::monitor::Monitor;
 use quorate_spec::property::{AddedClaim, Claim, TakenStep};
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, AddedOutgoing, AnyInput, Durable, Effects, EntryId,
+    AddedBody, AddedEnvelope, AddedInput, AddedOutgoing, AnyInput, Body, Durable, Effects, EntryId,
     Envelope, Index, Input, Instant, Message, MessageView, Moment, Node, Protocol, Refusal,
     Snapshot, Sound, Term, WriteId, lost_snapshot,
 };
@@ -153,4 +153,18 @@ fn the_view_names_the_messages_that_travel_as_others() {
     ] {
         assert_eq!(message(body.clone()).view(), MessageView::Base(&body));
     }
+}
+
+#[test]
+fn the_claims_see_only_the_messages_that_a_server_without_its_snapshot_takes() {
+    let envelope = |body| Envelope { from: n(2), to: n(1), message: Message::new(Term(1), body) };
+    let input = |body| AnyInput::Added(AddedInput::ReceiveWithoutSnapshot(envelope(body)));
+    assert_eq!(*input(vote(true)).base(), Input::Receive(envelope(vote(true))));
+    assert_eq!(*input(Body::TimeoutNow).base(), Input::Persisted(WriteId::NONE));
+}
+
+#[test]
+fn a_heartbeat_with_the_stamp_of_a_copy_is_no_copy() {
+    let copy = lost_snapshot::copy(Snapshot::new(entry(1, 1), voters(&[1])));
+    assert!(!lost_snapshot::is_copy(&Message { body: heartbeat(entry(1, 1), 0), ..copy }));
 }

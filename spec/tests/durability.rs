@@ -379,3 +379,37 @@ fn a_repeated_report_does_not_retry_a_refused_commit() {
     assert!(refused(&server.receive(2, 2, accepted(1)), Refusal::EarlierTerm));
     assert_eq!(server.step(Input::Persisted(server.node.last_write())).refused, []);
 }
+
+#[test]
+fn the_gate_holds_an_item_once_for_each_write_that_it_waits_for() {
+    let mut gate = Gate::default();
+    for write in [1, 1, 2] {
+        assert_eq!(gate.pass(WriteId(write), "reply"), None);
+    }
+    assert!(gate.held().eq(&[(WriteId(1), "reply"), (WriteId(2), "reply")]));
+}
+
+#[test]
+fn a_renumbered_gate_waits_for_the_new_numbers() {
+    let mut gate = Gate::default();
+    assert!(gate.persisted(WriteId(2)).is_empty());
+    assert_eq!(gate.pass(WriteId(3), "before"), None);
+
+    gate.renumber(2);
+    assert_eq!(gate.pass(WriteId(1), "after"), None);
+    assert_eq!(gate.persisted(WriteId(1)), ["before", "after"]);
+}
+
+#[test]
+fn the_write_of_a_vote_makes_no_entry_durable() {
+    let mut server = Setup { log: vec![1], ..Setup::default() }.start();
+    server.receive(2, 2, request_vote(entry(1, 1)));
+    assert_eq!(server.node.unwritten()[0].durable_to, None);
+}
+
+#[test]
+fn a_pending_write_of_entries_does_not_hold_up_a_durable_state_machine() {
+    let mut server = Setup { log: vec![1], ..Setup::default() }.start();
+    server.receive(2, 1, append(entry(1, 1), &[1], 2));
+    assert_eq!(server.node.storable_index(), Some(Index(1)));
+}

@@ -463,3 +463,13 @@ fn every_timer_has_fired_at_the_horizon() {
     server.step(Input::Tick);
     assert_eq!(server.role(), RoleName::PreCandidate);
 }
+
+#[test]
+fn a_follower_that_grants_a_late_vote_still_knows_its_leader() {
+    let mut server = Setup::default().start();
+    server.hear_leader(2, 1);
+    server.now += E;
+
+    assert!(server.votes_for(3, 1, entry(0, 0)));
+    assert_eq!(server.node.leader(), Some(n(2)));
+}

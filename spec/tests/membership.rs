@@ -6,7 +6,7 @@ use crate::common::*;
 use quorate_spec::role::Cause;
 use quorate_spec::{
     Body, Configuration, Effects, Entries, Envelope, Index, Input, Message, NodeId, Refusal,
-    RoleName, Target, Term,
+    RoleName, Rules, Sound, Target, Term,
 };
 
 /// n1 leads n1, n2 and n3 in term 1, and its no-op is committed.
@@ -496,4 +496,44 @@ fn the_members_are_not_settled_before_their_entry_is_committed() {
     assert!(server.node.settled_members().is_some());
     server.step(ask_for(&[1, 2, 3], &[4]));
     assert_eq!(server.node.settled_members(), None);
+}
+
+#[test]
+fn truncation_keeps_a_committed_configuration_just_before_the_conflict() {
+    let members = joint(&[1, 2, 3], &[1, 2, 4]);
+    let mut server = Setup::default().start();
+    server.receive(2, 1, append_configuration(entry(0, 0), 1, members.clone(), 1));
+    server.receive(2, 1, append(entry(1, 1), &[1], 1));
+
+    server.receive(3, 2, append(entry(1, 1), &[2], 1));
+    assert_eq!(server.terms(), [1, 2]);
+    assert_eq!(server.node.log().configuration(), &members);
+}
+
+#[test]
+fn committed_members_are_settled_only_at_the_end_of_a_change() {
+    let target = voters(&[1, 2]).destination();
+    let waiting = Configuration { target: Some(target.clone()), ..voters(&[1]) };
+
+    let settled = [waiting, joint(&[1], &[1, 2]), voters(&[1, 2])].map(|configuration| {
+        Setup { configuration, ..Setup::default() }.start().node.settled_members()
+    });
+    assert_eq!(settled, [None, None, Some(target)]);
+}
+
+#[test]
+fn a_new_voter_needs_the_entry_that_asked_for_it() {
+    let asked = Index(5);
+    let verdicts =
+        [4, 5].map(|matched| Sound.has_caught_up(n(4), Index(matched), asked, asked, 100));
+    assert_eq!(verdicts, [Err(Refusal::NotCaughtUp(n(4))), Ok(())]);
+}
+
+#[test]
+fn a_new_voter_may_lack_exactly_as_many_entries_as_the_lag_allows() {
+    let commit = Index(10);
+    let lag = 3;
+    let verdicts =
+        [6, 7].map(|matched| Sound.has_caught_up(n(4), Index(matched), Index(1), commit, lag));
+    assert_eq!(verdicts, [Err(Refusal::NotCaughtUp(n(4))), Ok(())]);
 }

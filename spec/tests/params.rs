@@ -18,6 +18,7 @@ fn parameters_that_cannot_work_are_refused() {
         (Params { election_jitter: Duration(0), ..good }, ParamsError::ZeroJitter),
         (short, too_short),
         (Params { max_in_flight: 0, ..good }, ParamsError::NoWindow),
+        (Params { max_uncommitted: 0, ..good }, ParamsError::NoProposals),
         (Params { catch_up_lag: 0, ..good }, ParamsError::NoCatchUpLag),
         (Params { pre_vote: false, ..good }, ParamsError::NaiveElection),
         (Params { stickiness: false, ..good }, ParamsError::NaiveElection),

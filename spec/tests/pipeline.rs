@@ -405,3 +405,13 @@ fn a_learner_gets_only_heartbeats_until_the_first_commit_of_the_term() {
 fn the_first_leader_sends_a_learner_entries_at_once() {
     assert_eq!(leader_with_learner(vec![]).poll_append(4), Some((entry(0, 0), vec![1], 0)));
 }
+
+#[test]
+fn a_pipeline_skips_the_entries_that_a_late_reply_acknowledges() {
+    let mut server = Setup::default().lead(&[2]);
+    server.step(Input::Propose { count: 2 });
+    server.receive(2, 1, accepted(1));
+
+    server.receive(2, 1, accepted(2));
+    assert_eq!(server.poll_append(2), Some((entry(2, 1), vec![1], 1)));
+}

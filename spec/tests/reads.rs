@@ -365,3 +365,22 @@ fn reads_do_not_wait_for_the_replication_window() {
     let asked = request(&mut server, 2);
     assert_eq!(served(&server.hears_answer(2, &asked)), [(7, 1)]);
 }
+
+/// Round 0 stands for no round.
+#[test]
+fn the_first_read_has_round_one_even_without_peers() {
+    let mut server = Setup { configuration: voters(&[1]), ..Setup::default() }.start();
+    server.time_out();
+    server.sync();
+
+    server.step(read(1));
+    assert_eq!(server.leadership().round, 1);
+}
+
+#[test]
+fn a_vote_does_not_repeat_the_stamp_of_its_request() {
+    let stamp = Stamp { round: 3, sent: None };
+    let message = Message { term: Term(1), stamp, body: request_vote(entry(0, 0)) };
+    let input = Input::Receive(Envelope { from: n(2), to: n(1), message });
+    assert_eq!(Setup::default().start().step(input).send[0].message.stamp, Stamp::NONE);
+}

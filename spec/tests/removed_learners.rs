@@ -2,7 +2,7 @@
 #![allow(missing_docs)]
 
 use crate::common::*;
-use quorate_spec::{Body, Configuration, Effects, Index, NodeId, Params, RoleName};
+use quorate_spec::{Body, Configuration, Effects, Index, NodeId, Params, RoleName, Term};
 
 /// The voters n1, n2 and n3, with the learners n4 and n5.
 fn members() -> Setup {
@@ -77,4 +77,10 @@ fn a_learner_takes_no_term_from_the_replies() {
     let before = learner.node.clone();
     assert_eq!(learner.receive(2, reply.term.0, reply.body), Effects::default());
     assert_eq!((reply.term.0, learner.node), (7, before));
+}
+
+#[test]
+fn a_voter_does_not_ask_even_if_it_cannot_campaign() {
+    let mut voter = Setup { term: Term::LIMIT.0 - 1, ..members() }.start();
+    assert_eq!(receivers(&voter.time_out()), []);
 }

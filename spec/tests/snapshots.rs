@@ -481,3 +481,26 @@ fn a_snapshot_that_ends_at_the_commit_index_is_refused() {
     let effects = server.receive(2, 1, install(entry(1, 1), voters(&[1, 2, 3])));
     assert!(refused(&effects, Refusal::SnapshotCovered));
 }
+
+#[test]
+fn a_previous_entry_that_contradicts_the_end_of_the_snapshot_is_fatal() {
+    let mut server = Setup::default().start();
+    server.receive(2, 1, install(entry(3, 1), voters(&[1, 2, 3])));
+
+    let effects = server.receive(3, 2, heartbeat(entry(3, 2), 0));
+    assert_eq!(effects.fatal, Some(Fatal::CommittedConflict(Index(3))));
+}
+
+#[test]
+fn a_late_acknowledgement_moves_the_next_index_while_a_snapshot_travels() {
+    let mut server = Setup::default().lead(&[2]);
+    server.step(Input::Propose { count: 2 });
+    server.sync();
+    server.receive(2, 1, accepted(3));
+    server.step(Input::SnapshotTaken { index: Index(3) });
+    server.poll_all(3);
+
+    server.receive(3, 1, accepted(1));
+    assert_eq!(server.progress(3).pace, Pace::Snapshot(Index(3)));
+    assert_eq!(server.progress(3).next_index, Index(2));
+}

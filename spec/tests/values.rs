@@ -82,3 +82,44 @@ fn a_number_honours_a_width() {
     let (term, index) = (quorate_spec::Term(7), quorate_spec::Index(12));
     assert_eq!(format!("{term:>3}|{term:<3}|{index:04}|{term}"), "  7|7  |0012|7");
 }
+
+#[test]
+fn a_target_without_learners_prints_only_its_voters() {
+    assert_eq!(format!("{:?}", with_target(voters(&[1]), &[2], &[])), "{n1}⇒{n2}");
+}
+
+#[test]
+fn a_learner_of_the_target_is_a_member_already() {
+    assert!(with_target(voters(&[1]), &[2], &[3]).is_member(n(3)));
+}
+
+#[test]
+fn zero_entries_of_a_term_have_no_run() {
+    assert_eq!(Entries::of_term(Index(3), Term(1), 0), Entries::default());
+}
+
+fn log_of(terms: &[u64]) -> Log {
+    let mut log = Log::new(voters(&[1]));
+    log.append(&entries(0, terms));
+    log
+}
+
+#[test]
+fn a_log_whose_terms_fall_is_not_contiguous() {
+    assert!(log_of(&[1, 2]).is_contiguous());
+    assert!(!log_of(&[2, 1]).is_contiguous());
+}
+
+#[test]
+fn a_log_names_the_first_entry_only_for_its_last_term() {
+    let firsts = [1, 2, 3].map(|term| log_of(&[1, 2, 2]).first_of_last_term(Term(term)));
+    assert_eq!(firsts, [None, Some(Index(2)), None]);
+}
+
+#[test]
+fn a_log_knows_nothing_below_its_boundary() {
+    let mut log = log_of(&[1, 1, 1]);
+    log.compact(Index(2));
+    assert_eq!(log.end_of_run_at(Index(1)), None);
+    assert_eq!(log.configuration_at(Index(1)), None);
+}
