@@ -16,7 +16,7 @@ jobs:
       fail-fast: false
       matrix:
         # `everything` is every slice of `check --all`, with the mutants.
-        stage: [everything, reductions, actor-mutants, lean, campaign]
+        stage: [everything, reductions, mutation, actor-mutants, lean, campaign]
     runs-on: ubuntu-24.04
     # More than the budgets that `.ci/long` gives any of these stages and its build.
     timeout-minutes: 200

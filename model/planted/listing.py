@@ -1,4 +1,4 @@
-"""Reads the rows of bugs.txt and actors.txt."""
+"""Reads the lists of this folder: bugs.txt, actors.txt and survivors.txt."""
 
 import re
 import sys
@@ -48,3 +48,37 @@ def read_rows(listing: str, text: str) -> Iterator[Row]:
         before = code_after("-", number + 1)
         after = code_after("+", number + 2)
         yield Row(number, head["slice"], head["file"], bool(head["mark"]), flags, before, after)
+
+
+@dataclass(frozen=True)
+class Survivors:
+    """The names in both parts of survivors.txt, and how many mechanical edits do not compile."""
+
+    generated: set[str]
+    mechanical: set[str]
+    uncompiled: int
+
+
+def read_survivors(text: str) -> Survivors:
+    """Exits if a name has no comment above it in its paragraph."""
+    generated: set[str] = set()
+    mechanical: set[str] = set()
+    uncompiled = None
+    has_reason = False
+
+    for number, line in enumerate(text.splitlines(), 1):
+        if heading := re.fullmatch(r"\[mechanical edits: (\d+) do not compile\]", line):
+            uncompiled = int(heading[1])
+            has_reason = False
+        elif not line.strip() or line.startswith("#"):
+            has_reason = bool(line.strip("# "))
+        elif not has_reason:
+            sys.exit(f"survivors.txt:{number}: this survivor has no reason. Write a comment above it.")
+        elif uncompiled is None:
+            generated.add(line)
+        else:
+            mechanical.add(line)
+
+    if uncompiled is None:
+        sys.exit("survivors.txt lacks the line `[mechanical edits: N do not compile]`. Put it before those edits.")
+    return Survivors(generated, mechanical, uncompiled)
