@@ -6,6 +6,16 @@ use quorate_spec::{Configuration, NodeId, Rules};
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Group(pub(crate) u8);
 
+/// The servers with these numbers.
+pub(crate) const fn group(mut numbers: &[u8]) -> Group {
+    let mut bits = 0;
+    while let [number, rest @ ..] = numbers {
+        bits |= 1 << *number;
+        numbers = rest;
+    }
+    Group(bits)
+}
+
 impl Group {
     /// The servers n0 to n4.
     pub(crate) const ALL: Group = Group::first(5);
