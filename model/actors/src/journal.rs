@@ -21,7 +21,7 @@ pub(crate) struct Journal {
     pub(crate) promised_until: Option<Instant>,
 }
 
-/// A state has the same fingerprint whichever run leads to it.
+/// Hashes nothing, so that two runs that reach the same state give it the same fingerprint.
 impl Hash for Journal {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }

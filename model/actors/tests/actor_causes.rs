@@ -182,7 +182,7 @@ impl Run {
                 left = left.saturating_sub(weight(action));
                 is_drawn
             });
-            if self.try_action(action?) && self.lines.last()?.contains("BREAKS A RULE") {
+            if self.try_action(action?) && self.lines.last()?.contains("BREAKS THIS RULE") {
                 return self.lines.last().cloned();
             }
         }
@@ -208,7 +208,7 @@ fn sentence(rule: &str) -> &'static str {
 }
 
 fn blame(server: &str, step: usize, rule: &str) -> String {
-    format!("{server} breaks a rule in step {step}: {}", sentence(rule))
+    format!("{server} breaks this rule in step {step}: {}", sentence(rule))
 }
 
 #[track_caller]
@@ -244,11 +244,12 @@ fn an_acknowledgement_before_the_write_shows_and_so_does_what_the_crash_loses() 
             "with that entry recorded as stored on {n0, n1}",
             "That entry is on no disk of {n1, n2}",
             "{n1, n2} could elect n1",
+            "because n1's log ends at 1@t1, and none of theirs is more up to date",
             &blame("n1", early, "AckDurability"),
         ],
     );
     assert_says(&run.take("n1 crashes"), &["n1 loses [2@t1]"]);
-    assert_says(&diagram(&run.model.cfg, &run.steps, None), &["BREAKS A RULE", "loses [2@t1]"]);
+    assert_says(&diagram(&run.model.cfg, &run.steps, None), &["BREAKS THIS RULE", "loses [2@t1]"]);
 }
 
 #[test]
@@ -287,14 +288,14 @@ fn a_stale_read_shows_its_round_and_its_answer() {
     run.exchange("n0", "n1");
     run.exchange("n0", "n2");
     run.take("a client of n0 goes to read at n0");
-    assert_says(&run.take("n0 receives from n0"), &["puts read r1 into round 1, at entry 1"]);
+    assert_says(&run.take("n0 receives read r1"), &["puts read r1 into round 1, at entry 1"]);
 
     // The answer to round 1 stays in flight, while the others elect n1 and commit.
     run.ask("n0", "n2");
     run.elect("n1", "n2");
     run.exchange("n1", "n2");
     run.take("a client of n1 goes to read at n0");
-    run.take("n0 receives from n1");
+    run.take("n0 receives read r2");
     let joined = run.step_with("puts read r2 into round 1");
 
     let answer = run.take("n0 receives from n2");
@@ -338,9 +339,16 @@ fn a_step_with_two_commits_shows_both_and_marks_the_wrong_one() {
     let mut run = Run::start("reload", "is_commit_quorum");
     let step = run.take("n0 is asked to change the voters");
 
-    let (wrong, legal) = step.split_once("BREAKS A RULE").expect("the monitor rejects the step");
+    let (wrong, legal) = step.split_once("BREAKS THIS RULE").expect("the monitor rejects the step");
     assert_says(wrong, &["commits entry 2@t1 (recorded as stored on {n0}), and appends [3@t1]"]);
     assert_says(legal, &["leader n0, commit 2", "Then n0 commits entry 3@t1"]);
+    assert_says(legal, &["Earlier in this step, n0 wrote [2@t1]", "n0 writes [3@t1]"]);
+}
+
+#[test]
+fn two_disjoint_quorums_of_one_server_name_that_server_once() {
+    let run = Run::start("elect", "is_election_quorum");
+    assert_says(&run.story("QuorumIntersection"), &["n0 takes both {", "share no server"]);
 }
 
 #[test]
@@ -408,6 +416,7 @@ fn two_commits_at_one_index_lead_back_to_the_vote_for_a_shorter_log() {
     let fatal = run.story("NoFatalError");
     assert_says(&fatal, &[&format!("n0 committed 1@t1 in step {first}"), "n2 won t2", &cause]);
     assert_says(&run.lines[vote - 1], &["(last 0@t0)", "a vote for n2", "and the log [1@t1]."]);
+    assert_says(&run.lines[vote - 1], &["VoteGrant t2 once its disk finishes 1 write."]);
 
     // After a crash, n1 no longer knows of the commit.
     run.take("n1 crashes");

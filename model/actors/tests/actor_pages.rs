@@ -131,7 +131,7 @@ fn the_page_has_words_for_a_lost_disk_a_handover_and_a_snapshot_with_new_voters(
         let page = explorer.shown(&explorer.path);
 
         assert_says(&page, words);
-        assert!(!page.contains("BREAKS A RULE"), "{page}");
+        assert!(!page.contains("BREAKS THIS RULE"), "{page}");
     }
 }
 
@@ -170,7 +170,7 @@ fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
         let page = explorer.shown(&explorer.path);
 
         assert_says(&page, words);
-        assert_says(&page, &["BREAKS A RULE"]);
+        assert_says(&page, &["BREAKS THIS RULE"]);
 
         // The search had no monitor.
         assert!(!page.contains("Always Refines"), "{page}");
@@ -181,7 +181,7 @@ fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
 fn the_page_tells_a_failure_of_refines_in_words() {
     let explorer = Explorer::open(ACTORS, "VotesTwice Refines");
     let words = [
-        "n1 breaks a rule in step 10: A server records each vote that it grants, and votes for at \
+        "n1 breaks this rule in step 10: A server records each vote that it grants, and votes for at \
          most one candidate in a term.",
         "That need not mean harm.",
         "quorate-actors -- VotesTwice --no-refines",
@@ -189,7 +189,7 @@ fn the_page_tells_a_failure_of_refines_in_words() {
 
     assert_says(&explorer.said, &words);
     assert_says(&explorer.shown(&explorer.path), &words);
-    assert_says(&explorer.shown(&explorer.path), &["Refines is broken", "BREAKS A RULE"]);
+    assert_says(&explorer.shown(&explorer.path), &["Refines is broken", "BREAKS THIS RULE"]);
 }
 
 #[test]
@@ -197,8 +197,8 @@ fn a_state_before_the_harm_names_the_rule_that_its_run_has_broken() {
     let explorer = Explorer::open(ACTORS, "VotesTwice");
     let (earlier, _) = explorer.path.rsplit_once('/').expect("the run has steps");
 
-    let verdict = "keeps the properties that are listed below the diagram. But n1 breaks a rule";
-    assert_says(&explorer.shown(earlier), &[verdict, "BREAKS A RULE"]);
+    let verdict = "keeps the properties that are listed below the diagram. But n1 breaks this rule";
+    assert_says(&explorer.shown(earlier), &[verdict, "BREAKS THIS RULE"]);
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn the_phantom_leaders_run_names_the_bug_and_the_end_of_the_lease() {
             "under its lease, which lasts until",
             "promise not to vote, which ended in step",
             "n0 got this lease in step",
-            "BREAKS A RULE: A lease ends",
+            "BREAKS THIS RULE: A lease ends",
             "--bin phantom-leader -- explore LongLease",
         ],
     );

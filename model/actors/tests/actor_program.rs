@@ -116,7 +116,7 @@ fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
         (LOST_PROMISE, "lost in a crash"),
         ("ChangesInOneStep ElectionSafety", "these two groups share no server"),
         ("ForgetsVote", "Between these votes, n2 crashed in step 13"),
-        ("install ForgetsVote", "n0 breaks a rule in step 10"),
+        ("install ForgetsVote", "n0 breaks this rule in step 10"),
         ("CountsOldVotes", "VoteGrant t1, and n0 counts votes of {n0, n1}, and leads t2"),
         ("LeaseBeforeOwnCommit LinearizableRead", "so a read there misses the entry"),
         ("race3 VotesTwice ElectionSafety --seed 2", "explore race3 VotesTwice --seed 2"),
@@ -136,7 +136,7 @@ fn a_leader_that_believes_an_acknowledgement_is_not_blamed() {
         let steps = scenario["run"]["steps"].as_array().expect("a list");
 
         let lines = steps.iter().filter_map(Value::as_str);
-        let blamed = Vec::from_iter(lines.filter(|line| line.contains("BREAKS A RULE")));
+        let blamed = Vec::from_iter(lines.filter(|line| line.contains("BREAKS THIS RULE")));
         assert!(blamed.len() == 1 && !blamed[0].starts_with("n0"), "{arguments}: {blamed:#?}");
     }
 }

@@ -30,11 +30,11 @@ fn an_overtaken_lease_leads_back_to_the_step_that_made_it() {
             "n0 holds a lease until 14",
             "n0 got this lease in step 4, when it counted n1 for tick 11",
             "It publishes term 1, leader n0, commit 1 and a lease until 14.",
-            "n0 breaks a rule before step 1, in step 2 and in step 4: A lease ends",
+            "n0 breaks this rule before step 1, in step 2 and in step 4: A lease ends",
         ],
     );
 
-    assert_eq!(text.matches("BREAKS A RULE: A lease ends").count(), 3, "{text}");
+    assert_eq!(text.matches("BREAKS THIS RULE: A lease ends").count(), 3, "{text}");
 }
 
 #[test]
@@ -42,11 +42,12 @@ fn a_vote_in_a_handover_breaks_no_promise_and_that_promise_shows_its_true_end() 
     assert_says(
         &printed("LeaseAfterAbort"),
         &[
+            "A clock advances by 2 at a time.",
             "n0 records that it has sent a TimeoutNow",
             "n2 promises not to vote until 20",
             "clock 14, no lease, promise not to vote until 20",
             "during its promise until 20, which does not bind it in a handover",
-            "n0 breaks a rule in step 14: A leader that has sent a TimeoutNow",
+            "n0 breaks this rule in step 14: A leader that has sent a TimeoutNow",
         ],
     );
 }
@@ -58,6 +59,9 @@ fn the_step_that_a_double_vote_cites_shows_the_vote_for_oneself() {
         &[
             "8. n1 receives from n2: PreVoteGrant t0, and n1 begins t1, and votes for itself",
             "n1 voted for both: for itself in step 8, and for n0 in step 10.",
+            "n1 votes for n0 in t1, and replaces its vote for itself",
+            "It sends n0 VoteGrant t1 after its write, within this step.",
+            "Apart from that, n1 breaks a rule in step 12 and in step 14.",
         ],
     );
     assert_says(
@@ -93,7 +97,7 @@ fn a_rejected_step_shows_its_snapshot_and_what_it_wrote_sent_and_published() {
         &[
             "InstallSnapshot t1 up to 1@t1 with the voters {n0, n1, n2}",
             "writes a snapshot up to 1@t1 with the voters {n0, n1, n2} in place of its whole log.",
-            "It sends n0 AppendAccepted t1 up to 1 once its disk finishes 1 write.",
+            "It sends n0 AppendAccepted t1 up to 1 after its write, within this step.",
             "It publishes term 1, leader n0, commit 1 and no lease.",
             "to n0: AppendAccepted t1 up to 1",
         ],

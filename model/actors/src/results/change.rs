@@ -57,8 +57,8 @@ impl Change {
         (candidate == wanted).then_some((candidate, current_term))
     }
 
-    /// The servers that a winner has counted: those of its campaign, the one whose reply ends that
-    /// campaign, and itself if it is a voter.
+    /// The servers that a winner has counted: the senders of earlier grants, the sender of the reply
+    /// that makes it leader, and the winner itself if it is a voter.
     pub(super) fn electors(&self) -> Group {
         let earlier = self.old.node.campaign().into_iter().flat_map(|it| &it.granted);
         let own = Some(self.id()).filter(|id| self.old.quorums.members.is_voter(*id));

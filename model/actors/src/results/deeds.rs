@@ -136,6 +136,9 @@ fn vote(change: &Change, news: &mut Vec<String>) {
         (_, now @ Some(candidate)) if now != earlier && cast.is_none() => {
             news.push(format!("remembers a vote for {candidate:?}"))
         }
+        (Some(first), Some(second)) if first != second => {
+            news.push(format!("replaces its vote for {}", whom(change.id(), first)))
+        }
         _ => {}
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn facts(scenario: &Scenario, earlier: &[&Change], change: &Change) -
 
     input(change, &mut facts);
     if change.trigger != Trigger::Restart {
-        effects(change, &mut facts);
+        effects(scenario, change, &mut facts);
     }
     storage(scenario, &change.new, &mut facts);
     peers(change, &mut facts);
@@ -55,7 +55,7 @@ fn input(change: &Change, facts: &mut Vec<String>) {
     }
 }
 
-fn effects(change: &Change, facts: &mut Vec<String>) {
+fn effects(scenario: &Scenario, change: &Change, facts: &mut Vec<String>) {
     let Change { effects, new, .. } = change;
 
     let written = effects.persist.as_ref().map_or("nothing".into(), |it| write(&it.write));
@@ -68,6 +68,7 @@ fn effects(change: &Change, facts: &mut Vec<String>) {
         let pending = new.writes.len();
         let when = match new.writes.iter().filter(|write| write.id <= *needs).count() {
             0 => "without waiting for a write".into(),
+            _ if !scenario.has_slow_disks => "after its write, within this step".into(),
             all if all == pending => {
                 format!("once its disk finishes {}", count(all as u64, "write"))
             }

@@ -33,9 +33,9 @@ pub(super) fn broken_rules(run: &Steps) -> Option<String> {
     let (alike, others): (Vec<_>, Vec<_>) =
         steps.iter().partition(|step| rule(step.rejection) == first);
 
-    let mut text = format!("{}: {first}", breakers(&alike));
+    let mut text = format!("{}: {first}", breakers(&alike, "this rule"));
     if !others.is_empty() {
-        text += &format!(" Apart from that, {}.", breakers(&others));
+        text += &format!(" Apart from that, {}.", breakers(&others, "a rule"));
     }
     Some(text)
 }
@@ -50,13 +50,13 @@ fn rejected_steps(run: &Steps) -> Vec<RejectedStep> {
 }
 
 /// Such as "n0 breaks a rule in step 4 and in step 9, and n1 in step 7".
-fn breakers(steps: &[&RejectedStep]) -> String {
+fn breakers(steps: &[&RejectedStep], rule: &str) -> String {
     let mut clauses = Vec::new();
     for server in BTreeSet::from_iter(steps.iter().map(|step| step.server)) {
         let own = steps.iter().filter(|step| step.server == server);
         let times = listed(&Vec::from_iter(own.map(|step| when(step.number))));
 
-        let verb = if clauses.is_empty() { " breaks a rule" } else { "" };
+        let verb = if clauses.is_empty() { format!(" breaks {rule}") } else { String::new() };
         clauses.push(format!("{server:?}{verb} {times}"));
     }
     clauses.join(", and ")

@@ -340,11 +340,11 @@ pub(crate) fn commit_survives(run: &Steps) -> Option<Words> {
 
     let source = if other_members_on_disk(winner).is_some() { "its disk's" } else { "its" };
     text += &format!(
-        " If all crashed now, {electors:?} could elect {:?} under {source} {}, with a log that \
-         ends at {:?}.",
-        id(winner),
+        " If all crashed now, {electors:?} could elect {winner:?} under {source} {}, because \
+         {winner:?}'s log ends at {:?}, and none of theirs is more up to date.",
         voters(members),
-        winner.disk.log.last()
+        winner.disk.log.last(),
+        winner = id(winner)
     );
     Some(text.into())
 }

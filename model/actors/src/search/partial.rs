@@ -1,4 +1,4 @@
-//! Judges only some states of a scenario: those of random walks, or those near the first state.
+//! Checks part of a scenario, by random walks or by a breadth-first search that stops early.
 
 use quorate_spec::Term;
 use stateright::Property;
