@@ -20,7 +20,8 @@ use crate::page::examples;
 /// The name in the manual's certificates.
 const CLUSTER: &str = "shop-4f1c09";
 const VOTERS: [u64; 3] = [1, 2, 3];
-/// A learner whose key has leaked. It keeps running with that key.
+/// A learner whose key has leaked. It keeps running with that key. The test removes it last, as if an
+/// intruder had added it after the manual's first step.
 const STOLEN: u64 = 4;
 
 #[test]
@@ -85,6 +86,7 @@ fn leaked_keys_of_an_operator_and_a_node_can_do_nothing_after_the_steps_of_the_m
     // The reloads refuse only new connections.
     change_the_authority(&cluster, &installed, &new);
     assert_refuses(&cluster, &old);
+    set(&mut through_stolen, "reloaded");
     for answers in &open {
         answers.try_iter().for_each(drop);
         // The first answer may have been on its way.
@@ -94,6 +96,7 @@ fn leaked_keys_of_an_operator_and_a_node_can_do_nothing_after_the_steps_of_the_m
     for id in VOTERS {
         new.operate(&cluster, id, &["may-stop", &id.to_string()]);
         cluster.stop(id);
+        set(&mut Client::new(cluster.port(id % 3 + 1)), &format!("during-{id}"));
         cluster.start(id);
         new.wait_until_ready(&cluster, id);
     }
@@ -114,6 +117,7 @@ fn leaked_keys_of_an_operator_and_a_node_can_do_nothing_after_the_steps_of_the_m
         let mut client = Client::new(cluster.port(id));
         let found = client.insist(&format!("EXISTS before {}", keys.join(" ")));
         assert_eq!(found, format!(":{}\r\n", 1 + acknowledged));
+        assert_eq!(client.insist("EXISTS reloaded during-1 during-2 during-3"), ":4\r\n");
         assert_eq!(client.insist("EXISTS after"), ":0\r\n");
     }
 }
