@@ -91,6 +91,18 @@ fn a_commit_precedes_the_voters_that_it_allows_and_a_correct_reply_gets_no_remar
 }
 
 #[test]
+fn a_request_that_waits_for_the_disk_is_sent_only_after_the_write() {
+    assert_says(
+        &printed("GrantsBeforeDurable"),
+        &[
+            "2. n0 sends to n1 3.",
+            "5. n0 tries to send to n1, and n0 lets RequestVote t1 (last 0@t0) wait for its disk",
+            "its vote for n0 durable, and sends n1 RequestVote t1",
+        ],
+    );
+}
+
+#[test]
 fn a_rejected_step_shows_its_snapshot_and_what_it_wrote_sent_and_published() {
     assert_says(
         &printed("DropsMatchingLog Refines"),

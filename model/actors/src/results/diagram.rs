@@ -5,7 +5,7 @@
 use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::actor::{Envelope, Id};
 
-use super::labels::{lease, promise};
+use super::labels::{describe_taken, lease, promise};
 use super::news::{BREACH, news, opening};
 use super::page::Step;
 use super::story::{Quorum, Steps, words};
@@ -128,7 +128,7 @@ impl Drawing<'_> {
             self.advance(before, LINE + 4);
             departure = self.y;
             self.mark(step, after);
-            self.caption(number, step, &news, after);
+            self.caption(number, step, &news, before, after);
         }
 
         for envelope in after.network.iter_deliverable() {
@@ -139,10 +139,18 @@ impl Drawing<'_> {
     }
 
     /// The step's sentence and its news, on as many lines as they need.
-    fn caption(&mut self, number: usize, step: &Step, news: &[String], after: &State) {
+    fn caption(
+        &mut self,
+        number: usize,
+        step: &Step,
+        news: &[String],
+        before: &State,
+        after: &State,
+    ) {
         let sentence = match step {
             Step::Cluster(Timeout(_, Timer::Clock)) => "time passes".into(),
-            _ => step.sentence(),
+            Step::Cluster(action) => describe_taken(action, before, after),
+            Step::Client(..) => step.sentence(),
         };
         let colour = match step {
             Step::Cluster(Timeout(_, Timer::Crash | Timer::LoseDisk)) => ALARM,
