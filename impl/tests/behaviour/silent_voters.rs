@@ -119,6 +119,9 @@ async fn a_replacement_can_be_given_up_whichever_node_is_dead() {
         let replace = remove(THREE).add_voter(FOUR, "d:1");
         let gives_up = async {
             eventually("the change waits", async || members(&cluster).await.target).await;
+            // The leader refuses any other change until the entry with that target is committed.
+            node(&cluster, ONE).propose("meanwhile").await.expect("the cluster serves");
+
             let again = node(&cluster, ONE).change(&remove(THREE)).await.expect_err("it waits");
             assert!(again.to_string().contains("node 3 leaves already"), "{again}");
             voters_after(&cluster, ONE, remove(FOUR)).await
