@@ -244,7 +244,7 @@ fn an_acknowledgement_before_the_write_shows_and_so_does_what_the_crash_loses() 
             "with that entry recorded as stored on {n0, n1}",
             "That entry is on no disk of {n1, n2}",
             "{n1, n2} could elect n1",
-            "because n1's log ends at 1@t1, and none of theirs is more up to date",
+            "because the log on n1's disk ends at 1@t1, and none of theirs is more up to date",
             &blame("n1", early, "AckDurability"),
         ],
     );

@@ -112,13 +112,13 @@ fn a_property_holds_only_where_it_was_at_stake() {
 fn each_counterexample_ends_with_its_cause_and_fits_the_terminal() {
     for (arguments, cause) in [
         ("LongLease", "holds a lease until 14, and its clock shows only 13, but"),
-        ("LongLease NoStaleRead", "so a read there misses the entry 2@t2"),
+        ("LongLease NoStaleRead", "so a read there would miss the entry 2@t2"),
         (LOST_PROMISE, "lost in a crash"),
         ("ChangesInOneStep ElectionSafety", "these two groups share no server"),
         ("ForgetsVote", "Between these votes, n2 crashed in step 13"),
         ("install ForgetsVote", "n0 breaks this rule in step 10"),
         ("CountsOldVotes", "VoteGrant t1, and n0 counts votes of {n0, n1}, and leads t2"),
-        ("LeaseBeforeOwnCommit LinearizableRead", "so a read there misses the entry"),
+        ("LeaseBeforeOwnCommit LinearizableRead", "so a read there would miss the entry"),
         ("race3 VotesTwice ElectionSafety --seed 2", "explore race3 VotesTwice --seed 2"),
     ] {
         let output = run(arguments);

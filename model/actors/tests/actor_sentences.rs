@@ -28,7 +28,7 @@ fn an_overtaken_lease_leads_back_to_the_step_that_made_it() {
         &text,
         &[
             "n0 holds a lease until 14",
-            "n0 got this lease in step 4, when it counted n1 for tick 11",
+            "n0 got this lease in step 4. By then it had counted n1 for tick 11",
             "It publishes term 1, leader n0, commit 1 and a lease until 14.",
             "n0 breaks this rule before step 1, in step 2 and in step 4: A lease ends",
         ],

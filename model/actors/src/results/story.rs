@@ -215,14 +215,14 @@ pub(crate) fn lease_exclusive(run: &Steps) -> Option<Words> {
     let held = if now < until {
         format!("holds a lease {}, and its clock shows only {now}", lasting(until))
     } else {
-        format!("still serves reads at {now} under a lease that ends at {until}")
+        format!("would still serve a read at {now} under a lease that ends at {until}")
     };
     let mut sentences = vec![format!("{name:?} {held}, but {} {}.", electors.deed, when(won))];
 
     let got = since(run, &|state| lease(server(state, name)) == Some(until));
     let then = server(&run[got].0, name);
     sentences.push(format!(
-        "{name:?} got this lease {}, when it counted {} under {}.",
+        "{name:?} got this lease {}. By then it had counted {}, under {}.",
         when(got),
         answered(then),
         among(then)
@@ -274,8 +274,8 @@ pub(crate) fn non_disruption(run: &Steps) -> Option<Words> {
 
     let text = format!(
         "{:?} entered term {} {} without the pre-votes of a quorum that heard no leader. A higher \
-         term deposed {leader:?} {}. Yet {leader:?} and the servers that have heard it within an \
-         election timeout are a quorum: {:?}.",
+         term deposed {leader:?} {}. Yet {leader:?} and the servers that have accepted it as leader \
+         within an election timeout are a quorum: {:?}.",
         id(rival),
         rival.node.current_term(),
         when(begun),
@@ -293,7 +293,8 @@ fn stale_lease_read(run: &Steps) -> Option<String> {
     let (holder, other) = stale_lease(end(run))?;
     let missed = *other.past.committed.last()?;
     let read = format!(
-        "{:?} serves reads under a lease from entry {}, so a read there misses the entry {missed:?}. {}",
+        "{:?} may serve reads under a lease from entry {}, so a read there would miss the entry \
+         {missed:?}. {}",
         id(holder),
         holder.view.lease_read(holder.now).ok()?,
         commit_of(run, missed)?
@@ -341,7 +342,7 @@ pub(crate) fn commit_survives(run: &Steps) -> Option<Words> {
     let source = if other_members_on_disk(winner).is_some() { "its disk's" } else { "its" };
     text += &format!(
         " If all crashed now, {electors:?} could elect {winner:?} under {source} {}, because \
-         {winner:?}'s log ends at {:?}, and none of theirs is more up to date.",
+         the log on {winner:?}'s disk ends at {:?}, and none of theirs is more up to date.",
         voters(members),
         winner.disk.log.last(),
         winner = id(winner)
