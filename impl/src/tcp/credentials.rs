@@ -14,7 +14,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use webpki::{EndEntityCert, KeyUsage};
 
-use super::pem::{certificates, private_key};
+use super::pem::{authorities, certificate_chain, private_key};
 use super::tls::TlsError;
 
 pub(super) struct Credentials {
@@ -33,13 +33,9 @@ struct Chain {
 
 impl Credentials {
     pub(super) fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for root in certificates("file of the authority", authority)? {
-            roots.add(root).map_err(mismatch)?;
-        }
-        let certificates = certificates("file of the certificate", chain)?;
+        let roots = Arc::new(authorities(authority)?);
+        let certificates = certificate_chain(chain)?;
         let key = private_key(key)?;
-        let roots = Arc::new(roots);
         let provider = Arc::new(provider());
 
         let verifier =

@@ -1,5 +1,6 @@
 //! Reads PEM files. Any of them may hold a private key, so no error quotes a file.
 
+use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::{Error, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tracing::{warn, warn_span};
@@ -12,12 +13,41 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// What may stand between two files that were joined without a line end.
 const BLANKS: [char; 3] = [' ', '\t', BYTE_ORDER_MARK];
 
-/// Returns at least one certificate.
-pub(super) fn certificates(
-    file: &'static str,
-    pem: &[u8],
-) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn authorities(pem: &[u8]) -> Result<RootCertStore, TlsError> {
+    let file = "file of the authority";
     let _span = warn_span!("reading", file).entered();
+
+    let mut roots = RootCertStore::empty();
+    for (number, root) in (1..).zip(certificates(file, pem)?) {
+        roots.add(root).map_err(|_| TlsError::Pem { file, error: damaged(number) })?;
+    }
+    Ok(roots)
+}
+
+/// Returns at least one certificate.
+pub(super) fn certificate_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let file = "file of the certificate";
+    let _span = warn_span!("reading", file).entered();
+
+    let chain = certificates(file, pem)?;
+    for (number, certificate) in (1..).zip(&chain) {
+        // No error, because peers ignore a certificate that they do not need. OpenSSL refuses the chain.
+        if !is_readable(certificate) {
+            warn!("{}", damaged(number));
+        }
+    }
+    Ok(chain)
+}
+
+pub(super) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let file = "file of the private key";
+    let _span = warn_span!("reading", file).entered();
+
+    let key = PrivateKeyDer::from_pem_slice(&separate_pem(pem));
+    key.map_err(|error| unreadable(file, &error))
+}
+
+fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     if String::from_utf8_lossy(pem).contains("-----BEGIN X509 CRL-----") {
         warn!("skipping a revocation list: to refuse a certificate, replace its authority");
     }
@@ -28,14 +58,6 @@ pub(super) fn certificates(
         return Err(TlsError::Pem { file, error: "the file contains no certificate".into() });
     }
     Ok(all)
-}
-
-pub(super) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let file = "file of the private key";
-    let _span = warn_span!("reading", file).entered();
-
-    let key = PrivateKeyDer::from_pem_slice(&separate_pem(pem));
-    key.map_err(|error| unreadable(file, &error))
 }
 
 /// Adds the line end that is missing where `cat` has joined two PEM files. Without it, rustls skips
@@ -95,7 +117,16 @@ fn is_end_marker(text: &str) -> bool {
 /// The parser also decodes a section that is no certificate, and reports its damage.
 fn is_intact(section: &str) -> bool {
     let mut found = CertificateDer::pem_slice_iter(section.as_bytes());
-    found.all(|it| it.is_ok_and(|der| webpki::anchor_from_trusted_cert(&der).is_ok()))
+    found.all(|it| it.is_ok_and(|der| is_readable(&der)))
+}
+
+/// A certificate that has lost a whole line is still valid base64, so only its parser notices.
+fn is_readable(certificate: &CertificateDer<'_>) -> bool {
+    webpki::anchor_from_trusted_cert(certificate).is_ok()
+}
+
+fn damaged(number: usize) -> String {
+    format!("certificate {number} is damaged or unsupported: copy it again, or replace it")
 }
 
 /// The parser's own errors quote the file, as numbers.

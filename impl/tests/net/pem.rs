@@ -46,6 +46,18 @@ fn no_error_quotes_a_malformed_key_in_any_file() {
 }
 
 #[test]
+fn an_error_names_the_authority_that_has_lost_a_line() {
+    let authority = Authority::new();
+    let (chain, key) = authority.pem(1, 4000);
+    let other = Authority::new().root_pem();
+    let damaged = other.replace(other.lines().nth(3).expect("the certificate is longer"), "");
+
+    let error = "certificate 2 is damaged or unsupported: copy it again, or replace it".to_owned();
+    let expected = Err(TlsError::Pem { file: "file of the authority", error });
+    assert_eq!(read(&(authority.root_pem() + &damaged), &chain, &key).map(drop), expected);
+}
+
+#[test]
 fn every_part_of_a_joined_file_is_read() -> Result<(), rcgen::Error> {
     let authority = |name: &str| {
         let mut params = CertificateParams::default();
@@ -94,6 +106,8 @@ fn an_authority_in_a_comment_is_not_trusted() {
 
     for between in [
         "\n# ",
+        "\n  ",
+        "\n——",
         "\n-----",
         "\r-----",
         "\n# ------",

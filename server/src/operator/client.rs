@@ -218,7 +218,8 @@ impl AdminClient {
         };
 
         let stream = tls.connect_operator(stream, &self.cluster, id).await.map_err(|error| {
-            format!("{address}: {error}. Check --cluster, and the node's number in --admin")
+            let advice = "Check --authority, --cluster, and the node's number in --admin";
+            format!("{address}: {error}. {advice}")
         })?;
         exchange(stream, request).await.map_err(|error| {
             let name = operator_name(&self.cluster);

@@ -226,6 +226,16 @@ fn read_chain(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     if chain.is_empty() {
         return Err(format!("{} holds no certificate in the PEM format", file.display()));
     }
+
+    for (number, certificate) in (1..).zip(&chain) {
+        // No error, because some clients ignore a certificate that they do not need.
+        if webpki::anchor_from_trusted_cert(certificate).is_err() {
+            warn!(
+                "certificate {number} in {} is damaged or unsupported: copy it again, or replace it",
+                file.display()
+            );
+        }
+    }
     Ok(chain)
 }
 

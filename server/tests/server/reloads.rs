@@ -107,6 +107,52 @@ fn a_mark_outside_ascii_and_a_revocation_list_disable_nothing_and_get_a_warning(
 }
 
 #[test]
+fn a_command_with_the_wrong_authority_names_that_flag() {
+    let node = TrustingNode::start();
+    node.trust(node.bundle("\n"));
+
+    let [certificate, key] = &node.operator;
+    let wrong = ["status", "--authority", certificate, "--certificate", certificate, "--key", key];
+    let error = node.cluster.quorate(1, &wrong).unwrap_err();
+    assert!(error.contains("Check --authority"), "{error}");
+}
+
+#[test]
+fn a_chain_whose_later_certificate_has_lost_a_line_gets_a_warning() {
+    let mut cluster = Cluster::plan_founding("chains", &[1]);
+    let [authority, own_key] = certify_until(&cluster, "node-1.chains.quorate", 2100);
+    let [for_clients, key] = certify_until(&cluster, "localhost", 2100);
+    let [other, _] = certify_until(&cluster, "other", 2100);
+    let own = text(&cluster.folder.path().join("own.pem")).to_owned();
+    fs::copy(&authority, &own).unwrap();
+
+    cluster.add_arguments(1, &["--authority", &authority]);
+    cluster.add_arguments(1, &["--certificate", &own, "--key", &own_key]);
+    cluster.add_arguments(1, &["--clients-certificate", &for_clients, "--clients-key", &key]);
+    cluster.start(1);
+    eventually("the node runs", || cluster.log(1).find("the node runs"));
+
+    let intact = fs::read_to_string(other).unwrap();
+    let damaged = intact.replace(intact.lines().nth(3).unwrap(), "");
+    for (file, name) in [(&own, "file of the certificate"), (&for_clients, &for_clients)] {
+        let first = fs::read_to_string(file).unwrap();
+
+        fs::write(file, [&first[..], &intact, &damaged].concat()).unwrap();
+        let log = cluster.reload(1);
+        let warnings: Vec<_> = log.lines().filter(|line| line.contains("damaged")).collect();
+        assert_eq!(warnings.len(), 1, "{log}");
+        assert!(warnings[0].contains("certificate 3") && warnings[0].contains(name), "{log}");
+
+        // Earlier releases accept this chain, and peers that use rustls do too.
+        assert_eq!(log.matches("reloaded the certificate").count(), 2, "{log}");
+
+        fs::write(file, first + &intact).unwrap();
+        let log = cluster.reload(1);
+        assert!(!log.contains("damaged"), "{log}");
+    }
+}
+
+#[test]
 fn a_reload_without_files_says_so_and_asks_for_a_restart() {
     let mut cluster = Cluster::plan_founding("none", &[1]);
     let settings = cluster.folder.path().join("quorate.toml");
