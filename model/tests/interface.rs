@@ -172,6 +172,7 @@ fn the_exports_of_each_release_open_with_all_their_steps() {
         ("677f00a5/one-server", "VoteStable"),
         ("32249abb/late-reply", "ConfirmationSound"),
         ("e65c8ab5/export", "ElectionSafety"),
+        ("975fdf76/export", "ElectionSafety"),
     ] {
         let export: Value = read(&format!("{run}.json")).parse().unwrap();
         let steps = export["path"].as_array().unwrap().len() - 1;

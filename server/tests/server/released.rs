@@ -22,6 +22,7 @@ const RELEASE_7: &str = "800d276d";
 const RELEASE_8: &str = "28d8bcc4";
 const RELEASE_9: &str = "32249abb";
 const RELEASE_10: &str = "e65c8ab5";
+const RELEASE_11: &str = "975fdf76";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -93,6 +94,11 @@ fn the_directory_of_release_10_opens_whole() {
     opens_with_its_old_copy(RELEASE_10);
 }
 
+#[test]
+fn the_directory_of_release_11_opens_whole() {
+    opens_with_its_old_copy(RELEASE_11);
+}
+
 fn opens_with_its_old_copy(release: &str) {
     let mut cluster = opened_whole(release);
     assert_eq!(cluster.status(1)["level"], 3);
@@ -139,9 +145,12 @@ fn opened_whole(release: &str) -> Cluster {
 
 #[test]
 fn a_backup_of_each_format_opens_whole() {
-    [RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7, RELEASE_8, RELEASE_9, RELEASE_10]
-        .into_iter()
-        .for_each(backups_open_whole);
+    [
+        RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7, RELEASE_8, RELEASE_9, RELEASE_10,
+        RELEASE_11,
+    ]
+    .into_iter()
+    .for_each(backups_open_whole);
 }
 
 fn backups_open_whole(release: &str) {
