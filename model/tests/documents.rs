@@ -159,6 +159,12 @@ fn without_time(line: &str) -> String {
     }
 }
 
+fn with_any_number_of_states(shown: &str) -> String {
+    let is_in_number = |it: char| it.is_ascii_digit() || it == ',';
+    let parts = shown.split(" states").map(|part| part.trim_end_matches(is_in_number));
+    Vec::from_iter(parts).join("… states")
+}
+
 /// Whether the text is as shown, where `…` stands for anything.
 fn matches(shown: &str, text: &str) -> bool {
     let Some((first, rest)) = shown.split_once('…') else { return shown == text };
@@ -223,7 +229,11 @@ fn every_command_prints_what_its_document_shows() {
             if example.output.is_empty() {
                 continue;
             }
-            let shown = joined(example.output.iter().map(String::as_str));
+            let mut shown = joined(example.output.iter().map(String::as_str));
+            // A user's own property in the actor model changes the counts.
+            if printed.contains("has turned the symmetry reduction off") {
+                shown = with_any_number_of_states(&shown);
+            }
             let same = matches(&shown, &joined(printed.lines()));
             let path = path.display();
             assert!(same, "{path} shows for {command}:\n{shown}\nIt is now:\n{printed}");

@@ -12,10 +12,6 @@ use thread_local::ThreadLocal;
 use crate::server::Sent;
 use crate::{Event, Msg, Scenario, Server};
 
-/// A search spends much of its time on copies of states.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// A cache with so many servers begins anew. That bounds the memory of each further thread.
 const MOST_SERVERS: usize = 5_000;
 
@@ -109,6 +105,11 @@ impl Clone for Steps {
 }
 
 impl Shared {
+    /// Only the clones of one value have the same address.
+    pub(crate) fn address(&self) -> *const Server {
+        &raw const self.0.server
+    }
+
     pub(crate) fn cached_hash(&self) -> u64 {
         let hasher = BuildHasherDefault::<DefaultHasher>::new();
         *self.0.hash.get_or_init(|| hasher.hash_one(&self.0.server))

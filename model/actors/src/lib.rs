@@ -3,14 +3,20 @@
 //! Each actor calls the `Protocol::step` that production runs. Stateright chooses which timer fires,
 //! and which message arrives or is lost. Read `actor.rs`, `server.rs`, `properties.rs` and
 //! `scenarios.rs`, in this order.
+//!
+//! A program that uses this crate keeps working in later releases, but the words of a counterexample
+//! may change. The crate's README shows a check in a crate of your own.
 
 mod actor;
 mod bounds;
 mod bugs;
 mod cache;
+mod deprecated;
 mod forget;
 mod journal;
 mod monitor;
+mod names;
+mod origin;
 mod past;
 mod properties;
 mod quorums;
@@ -28,19 +34,22 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use quorate_spec::{Protocol, Rules};
-use stateright::Expectation;
+use stateright::Property;
 use stateright::actor::{ActorModel, ActorModelAction, ActorModelState, LossyNetwork, Network};
 
 pub use actor::{Event, Msg, RaftActor, Timer};
 pub use bounds::Scenario;
 pub use bugs::{BUGS, Bug};
 pub use cache::Shared;
+#[allow(deprecated)]
+pub use deprecated::STAKES;
+use origin::Origin;
 pub use properties::{Invariant, PROPERTIES, REFINES};
 pub use quorums::Group;
 pub use scenarios::{DEEP, LARGE, SCENARIOS, SMALL, WALKS};
 use search::Sightings;
 pub use server::Server;
-pub use symmetry::symmetry;
+pub use symmetry::{symmetry, uses_symmetry};
 
 /// The model of a cluster.
 pub type RaftModel = ActorModel<RaftActor, Setup>;
@@ -55,6 +64,8 @@ pub type Action = ActorModelAction<Msg, Timer, ()>;
 pub struct Setup {
     /// The start and the bounds.
     pub scenario: Scenario,
+    /// `None` under a user's rules.
+    origin: Option<Arc<Origin>>,
     sightings: Arc<Sightings>,
     is_stopped: Arc<AtomicBool>,
 }
@@ -75,13 +86,30 @@ pub fn model_for(scenario: Scenario, bug: Bug, wanted: Option<&str>) -> RaftMode
 
     let mut model = model_of(scenario, bug.protocol(scenario.params));
     if bug != Bug::None {
-        let is_users = |name| Invariant::named(name).is_some_and(|it| !it.is_claimed());
-        model.properties.retain(|it| !is_users(it.name) || wanted == Some(it.name));
+        remove_unwanted_records(&mut model, wanted);
     }
+
+    model.cfg.origin = Some(Arc::new(Origin::of(&model)));
     model
 }
 
-/// The model under any rules. The scenario alone says whether the monitor runs.
+/// Removes a user's properties and their witnesses, unless the search or the scenario asks for them.
+fn remove_unwanted_records(model: &mut RaftModel, wanted: Option<&str>) {
+    let kept = PROPERTIES.iter().filter(|it| it.is_claimed() || wanted == Some(it.name));
+
+    let mut names = Vec::from_iter(kept.clone().map(|it| it.name));
+    names.extend(witnesses::of(kept).map(|(name, _)| *name));
+    names.extend(model.cfg.witnesses);
+    names.extend(wanted);
+
+    model.properties.retain(|it| names.contains(&it.name));
+}
+
+/// The model under any rules, which is searched [without symmetry](uses_symmetry). The scenario alone
+/// says whether the monitor runs.
+///
+/// # Panics
+/// If one name in [`PROPERTIES`] stands for two conditions.
 pub fn model_of<R>(scenario: Scenario, raft: Protocol<R>) -> RaftModel
 where
     R: Rules + Clone + Send + Sync + 'static,
@@ -102,13 +130,24 @@ where
         .lossy_network(losses)
         .within_boundary(is_within_bounds);
 
-    for property in PROPERTIES.iter().filter(|it| scenario.is_monitored || it.name != REFINES) {
-        model = model.property(Expectation::Always, property.name, property.condition);
-    }
-    for (name, condition) in witnesses::all() {
-        model = model.property(Expectation::Sometimes, name, condition);
-    }
+    model.properties = properties_and_witnesses();
+    model.properties.retain(|it| scenario.is_monitored || it.name != REFINES);
     model
+}
+
+fn properties_and_witnesses() -> Vec<Property<RaftModel>> {
+    let mut all =
+        Vec::from_iter(PROPERTIES.iter().map(|it| Property::always(it.name, it.condition)));
+
+    for (name, condition) in witnesses::of(PROPERTIES) {
+        let witness = Property::sometimes(name, *condition);
+        if !all.iter().any(|it| names::is_same(it, &witness)) {
+            all.push(witness);
+        }
+    }
+
+    names::assert_unambiguous(&all);
+    all
 }
 
 /// The same steps and properties, but the monitor marks each step that it rejects, and each server
@@ -144,7 +183,7 @@ fn servers_of(state: &State) -> impl Iterator<Item = &Server> + Clone {
 
 impl From<Scenario> for Setup {
     fn from(scenario: Scenario) -> Setup {
-        Setup { scenario, sightings: Arc::default(), is_stopped: Arc::default() }
+        Setup { scenario, origin: None, sightings: Arc::default(), is_stopped: Arc::default() }
     }
 }
 

@@ -1,8 +1,8 @@
 //! A printed run shows its cause, also if that is a disk, a learner or a read.
 
-use quorate_actors::results::{describe, diagram, line, news, story};
+use quorate_actors::results::{describe, diagram, line, news, steps, story};
 use quorate_actors::{
-    Action, Bug, RaftModel, Scenario, State, Timer, model, model_of, with_monitor,
+    Action, Bug, RaftModel, Scenario, State, Timer, model, model_of, search, with_monitor,
 };
 use quorate_spec::property::Claim;
 use quorate_spec::property::entry::guard_sentence;
@@ -11,8 +11,11 @@ use quorate_spec::{
     Configuration, Duration, EntryId, HardState, Index, Instant, NodeId, Protocol, Refusal, Rules,
     Sound, Target, Term, WriteId,
 };
-use stateright::Model;
 use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
+use stateright::{Model, Path};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Production's rules, apart from the one of this name.
 #[derive(Clone)]
@@ -265,6 +268,44 @@ fn a_write_names_what_it_makes_durable_and_a_crash_the_vote_that_it_loses() {
 }
 
 #[test]
+fn a_rejected_step_does_not_deny_the_message_that_its_write_releases() {
+    let mut run = Run::start("race3", "is_election_quorum");
+    run.take("n0 campaigns");
+    run.take("n0 sends to n1");
+
+    // Once its own vote is durable, n0 takes that vote for a quorum.
+    let step = run.take("n0's disk");
+    assert_says(&step, &["sends n1 RequestVote", "BREAKS THIS RULE"]);
+    assert_says(&step, &["It sends only messages that have waited for its disk."]);
+    assert!(!step.contains("sends nothing"), "{step}");
+}
+
+#[test]
+fn only_a_request_with_entries_has_room_for_one() {
+    let mut candidate = Run::start("race3", "");
+    candidate.take("n0 campaigns");
+
+    for (mut run, sentence) in [
+        (candidate, "n0 sends to n1"),
+        (Run::elected(""), "n0 sends to n1, with room for one entry"),
+    ] {
+        assert!(run.try_action(Timeout(0.into(), Timer::SendOne(NodeId(1)))));
+
+        let actions = run.steps.iter().filter_map(|(_, action)| action.as_ref());
+        let path = Path::from_actions(&run.model, run.steps[0].0.clone(), actions).expect("a run");
+        let found = search::Run {
+            property: "",
+            verb: "",
+            path,
+            story: String::new(),
+            search_for_harm: None,
+        };
+
+        assert_eq!(steps(&run.model.cfg, &found).pop().as_deref(), Some(sentence));
+    }
+}
+
+#[test]
 fn two_leaders_lead_back_to_the_disk_that_their_voter_lost() {
     let mut run = Run::start("wipe", "is_addressed");
     for candidate in ["n0", "n1"] {
@@ -358,8 +399,8 @@ fn a_property_without_words_gets_the_broken_rule() {
 
     let rule = blame("n0", 1, "enter_joint");
     assert_eq!(
-        story("Mine", &run.steps),
-        format!("The last state of this run decides Mine. {rule}")
+        story("AddedByThisTest", &run.steps),
+        format!("The last state of this run decides AddedByThisTest. {rule}")
     );
 }
 

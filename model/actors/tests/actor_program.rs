@@ -249,3 +249,34 @@ fn wrong_arguments_are_named() {
         assert!(error.contains(reason) && !error.contains("Usage"), "{error}");
     }
 }
+
+/// A pipe whose reader has gone.
+fn closed() -> Stdio {
+    let (_, mut writer) = std::io::pipe().expect("a pipe");
+
+    // The child of another test may hold a copy of the reader while that child starts.
+    while writer.write_all(b" ").is_ok() {}
+    writer.into()
+}
+
+#[test]
+fn a_closed_stderr_does_not_stop_the_time_limit() {
+    // The first line of progress comes after five seconds.
+    let mut program = Command::new(PROGRAM);
+    program.args(["--deep", "remove", "--threads=1", "--time-limit=6"]).stderr(closed());
+
+    let output = program.output().expect("the program starts");
+    assert_eq!(output.status.code(), Some(3));
+    assert!(printed(&output).0.contains("The time limit ended `remove`"));
+}
+
+#[test]
+fn without_any_output_the_programs_exit_with_an_error() {
+    for program in [PROGRAM, env!("CARGO_BIN_EXE_phantom-leader")] {
+        for argument in ["VotesTwice", "--no-such-flag"] {
+            let status =
+                Command::new(program).arg(argument).stdout(closed()).stderr(closed()).status();
+            assert_eq!(status.expect("the program starts").code(), Some(2), "{program} {argument}");
+        }
+    }
+}

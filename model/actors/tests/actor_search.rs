@@ -3,13 +3,16 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
 use quorate_actors::results::{Report, grouped};
 use quorate_actors::search::{DEFAULT_SEED, Outcome, Search, SearchForHarm, Stage, Verdict};
 use quorate_actors::{Action, Bug, REFINES, RaftModel, Scenario, model, model_for};
 use stateright::Property;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn named(name: &str) -> Scenario {
     Scenario::named(name).expect("the scenario exists")
@@ -119,12 +122,56 @@ fn a_panic_in_a_second_thread_ends_the_search_without_an_outcome() {
     }));
 
     // If only one thread worked, this limit would end the test.
-    let progress = |_, states| match states {
-        ..1_000_000 => ControlFlow::Continue(()),
+    let progress = |stage, states| match (stage, states) {
+        (Stage::First, ..1_000_000) => ControlFlow::Continue(()),
         _ => ControlFlow::Break(()),
     };
     let search = Search { threads: 8, progress: &progress, ..Search::default() };
     assert!(catch_unwind(AssertUnwindSafe(|| search.run(&model))).is_err());
+}
+
+#[test]
+fn a_panic_that_one_thread_would_not_meet_hides_no_violation() {
+    static IS_FIRST_STAGE: AtomicBool = AtomicBool::new(true);
+
+    let mut model = model(named("wipe"), Bug::VotesTwice);
+    model.properties.push(Property::always("Panics", |_, _| {
+        assert!(!IS_FIRST_STAGE.load(Ordering::Relaxed));
+        true
+    }));
+
+    let progress = |stage, _| {
+        IS_FIRST_STAGE.store(stage == Stage::First, Ordering::Relaxed);
+        ControlFlow::Continue(())
+    };
+    let outcome = Search { threads: 2, progress: &progress, ..Search::default() }.run(&model);
+    assert_eq!(outcome.run.map(|run| run.property), Some("ElectionSafety"));
+}
+
+// ---- The run of a witness ----
+
+fn example_of(witness: &str, scenario: &str, bug: Bug) -> Outcome {
+    let wanted = Some(witness);
+    let outcome =
+        Search { wanted, ..Search::default() }.run(&model_for(named(scenario), bug, wanted));
+
+    assert_eq!(outcome.run.as_ref().map(|run| run.property), wanted);
+    outcome
+}
+
+#[test]
+fn the_run_of_a_witness_adds_its_violations() {
+    let outcome = example_of("LeaderDeposed", "lease", Bug::NoPreVote);
+    assert_eq!(report(&outcome).failures(), ["NonDisruption is violated in the scenario `lease`."]);
+}
+
+#[test]
+fn the_run_of_a_witness_removes_no_violation() {
+    let outcome = example_of("RivalInLeadersTerm", "wipe", Bug::VotesTwice);
+    assert!(outcome.says("ElectionSafety", Verdict::Violated));
+
+    // This run has only one leader.
+    assert_eq!(one_line(&outcome).matches("and leads t1").count(), 1);
 }
 
 // ---- Harm comes first ----
@@ -174,6 +221,7 @@ fn a_wrong_step_without_harm_still_fails_and_nothing_holds() {
 
     let text = one_line(&outcome);
     assert!(text.contains(&format!("no harm in any of the {} states", grouped(states))), "{text}");
+    assert!(text.contains("often lies in another scenario"), "{text}");
     assert!(text.contains("quorate-actors -- --no-refines"), "{text}");
 }
 
@@ -202,8 +250,8 @@ fn a_search_for_refines_itself_looks_for_no_harm() {
 #[test]
 fn a_property_without_a_witness_passes_but_never_holds() {
     let mut model = model(named("wipe"), Bug::None);
-    model.properties.push(Property::always("Trivial", |_, _| true));
+    model.properties.push(Property::always("AddedByThisTest", |_, _| true));
 
     let outcome = Search::default().run(&model);
-    assert!(outcome.says("Trivial", Verdict::Unwitnessed) && report(&outcome).has_passed());
+    assert!(outcome.says("AddedByThisTest", Verdict::Unwitnessed) && report(&outcome).has_passed());
 }

@@ -115,3 +115,8 @@ fn a_rejected_step_shows_its_snapshot_and_what_it_wrote_sent_and_published() {
         ],
     );
 }
+
+#[test]
+fn one_disk_that_lacks_an_entry_is_named_as_one() {
+    assert_says(&printed("CommitsOldTerms"), &["n1's disk lacks that entry."]);
+}

@@ -5,12 +5,15 @@ mod pages;
 use pages::{README, figures_beside, table};
 use quorate_actors::search::{Outcome, search};
 use quorate_actors::{
-    BUGS, Bug, Invariant, PROPERTIES, REFINES, SCENARIOS, Scenario, model, model_for,
-    property_names, symmetry,
+    BUGS, Bug, Invariant, PROPERTIES, REFINES, RaftModel, SCENARIOS, Scenario, model, model_for,
+    property_names, symmetry, uses_symmetry,
 };
 use serde_json::Value;
 use stateright::util::HashableHashSet;
-use stateright::{Checker, HasDiscoveries, Model, Path};
+use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model, Path};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn named(name: &str) -> Scenario {
     Scenario::named(name).expect("the scenario exists")
@@ -24,11 +27,20 @@ fn look_for(property: &str, scenario: &str, bug: Bug) -> Outcome {
     search(model_for(named(scenario), bug, Some(property)), Some(property), 1, &|_| {})
 }
 
+fn checker_of(model: RaftModel) -> CheckerBuilder<RaftModel> {
+    let representative = symmetry(&model.cfg);
+    if uses_symmetry(&model) {
+        model.checker().symmetry_fn(representative)
+    } else {
+        model.checker()
+    }
+}
+
 /// Only asks Stateright, because a short run takes longer to find.
 fn breaks(bug: Bug, property: &'static str, scenario: Scenario) -> bool {
     let model = model_for(scenario, bug, Some(property));
-    let checker = model.checker().symmetry_fn(symmetry(&scenario));
-    let checker = checker.finish_when(HasDiscoveries::AnyOf([property].into())).spawn_dfs();
+    let checker =
+        checker_of(model).finish_when(HasDiscoveries::AnyOf([property].into())).spawn_dfs();
     checker.join().discovery(property).is_some()
 }
 
@@ -110,8 +122,7 @@ fn each_bug_to_try_does_harm_in_its_scenario() {
         let scenario = named(row[0]);
         let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == row[9]);
 
-        let checker = model(scenario, bug.expect("the bug exists")).checker();
-        let checker = checker.symmetry_fn(symmetry(&scenario));
+        let checker = checker_of(model(scenario, bug.expect("the bug exists")));
         let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
 
         if property_names().all(|property| checker.discovery(property).is_none()) {
@@ -209,7 +220,10 @@ fn compare_with_plain_search(scenario: Scenario) -> usize {
     }
 
     let classes: HashableHashSet<_> = states.iter().map(symmetry(&scenario)).collect();
-    assert_eq!(search(plain, None, 1, &|_| {}).states, classes.len(), "{scenario}");
+
+    // A user's record in `PROPERTIES` turns the symmetry off.
+    let expected = if uses_symmetry(&plain) { classes.len() } else { states.len() };
+    assert_eq!(search(plain, None, 1, &|_| {}).states, expected, "{scenario}");
     states.len() - classes.len()
 }
 

@@ -7,7 +7,7 @@ mod register;
 mod view;
 
 use std::error::Error;
-use std::io::{self, Write, stdout};
+use std::io::{self, Write, stderr, stdout};
 use std::net::TcpListener;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -19,6 +19,10 @@ use stateright::{Checker, HasDiscoveries, Model, Path};
 
 use register::{FIRST_VALUE, LINEARIZABLE, RegisterModel, register, scenario};
 use view::{Register, cluster, step, story};
+
+/// A search spends much of its time on copies of states.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "\
 Usage: phantom-leader [BUG]
@@ -47,7 +51,8 @@ struct Violation {
 fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.display().to_string()));
     run(&words).unwrap_or_else(|error| {
-        eprintln!("{error}");
+        // `eprintln!` would panic if stderr is closed.
+        let _ = writeln!(stderr(), "{error}");
         ExitCode::from(2)
     })
 }
@@ -122,7 +127,7 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
         stdout(),
         "The value is {FIRST_VALUE:?}. A client writes through {writer}, and then reads from {reader}."
     )?;
-    eprintln!("Searching. Without a bug, this takes up to a minute.");
+    let _ = writeln!(stderr(), "Searching. Without a bug, this takes up to a minute.");
 
     let checker = register(model(scenario(), bug), reads_from_n0).checker();
     let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();

@@ -1,7 +1,7 @@
 //! The text of `--help`, and the advice for a word that the program does not know.
 
 use quorate_actors::results::wrapped;
-use quorate_actors::{BUGS, Bug, DEEP, LARGE, SCENARIOS, SMALL, Scenario, WALKS, model};
+use quorate_actors::{BUGS, Bug, DEEP, LARGE, SCENARIOS, Scenario, WALKS, model};
 
 const USAGE: &str = "\
 Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
@@ -64,11 +64,14 @@ pub(crate) const ALIASES: [(&str, &str); 6] = [
 ];
 
 pub(crate) fn help() -> String {
+    let listed = [&SCENARIOS[..], &WALKS, &LARGE].concat();
+    let further = Vec::from_iter(Scenario::all().filter(|it| !listed.contains(it)));
+
     let lists = [
         format!("Default scenarios: {}", names(&SCENARIOS)),
         format!("Default random walks: {}", names(&WALKS)),
         format!("Scenarios of --deep: {}", names(DEEP)),
-        format!("Further scenarios: {}", names(&SMALL)),
+        format!("Further scenarios: {}", names(&further)),
         format!("Large scenarios: {}", names(&LARGE)),
         format!("Bugs: {}", bugs().join(" ")),
         format!("Properties and witnesses: {}", properties().join(" ")),

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, mpsc};
 use std::thread::{self, Scope};
 use std::time::{Duration, Instant};
 
 use quorate_actors::search::{Outcome, Search, Stage};
-use quorate_actors::{Bug, Invariant, LARGE, REFINES, Scenario, model_for};
+use quorate_actors::{Bug, Invariant, LARGE, REFINES, Scenario, uses_symmetry};
 
 use crate::deep::recorded_states;
 use crate::progress::Progress;
@@ -35,18 +35,19 @@ struct Check<'a> {
     is_stopped: AtomicBool,
 }
 
-/// The outcomes in the order of the scenarios, up to the first that has a run. So the result does not
-/// depend on the number of threads.
-pub(crate) fn search_all(request: &Request) -> Result<Vec<Outcome>, &'static str> {
+/// The outcomes in the order of the scenarios, up to the first that has a run. A panic in a later
+/// scenario does not count. So the result does not depend on the number of threads.
+pub(crate) fn search_all(request: &Request) -> Vec<Outcome> {
     let check = Check { request, jobs: plan(request), is_stopped: AtomicBool::new(false) };
 
     let outcomes = thread::scope(|scope| {
         let outcomes = check.run_jobs(scope);
         check.is_stopped.store(true, Ordering::Relaxed);
         outcomes
-    })?;
+    });
+    let outcomes = outcomes.unwrap_or_else(|panic| resume_unwind(panic));
 
-    Ok(without_short_walks(&check.jobs, outcomes))
+    without_short_walks(&check.jobs, outcomes)
 }
 
 /// A full walk repeats its short one. So the short one counts only if it has a run, or if the time
@@ -77,9 +78,11 @@ fn plan(request: &Request) -> Vec<Job> {
     let is_harm = |name| name != REFINES && Invariant::named(name).is_some();
     let has_search = scenarios.iter().any(|it| !it.is_sampled());
 
+    let is_as_recorded =
+        |scenario| request.bug == Bug::None && uses_symmetry(&request.model(scenario));
     let job = |scenario: &Scenario, is_short| Job {
         scenario: *scenario,
-        recorded_states: recorded_states(scenario).filter(|_| request.bug == Bug::None),
+        recorded_states: recorded_states(scenario).filter(|_| is_as_recorded(*scenario)),
         is_short,
         so_far: Mutex::default(),
     };
@@ -94,7 +97,7 @@ fn plan(request: &Request) -> Vec<Job> {
 
 impl Check<'_> {
     /// Begins the jobs in their order, each when enough threads are free.
-    fn run_jobs<'s>(&'s self, scope: &'s Scope<'s, '_>) -> Result<Vec<Outcome>, &'static str> {
+    fn run_jobs<'s>(&'s self, scope: &'s Scope<'s, '_>) -> thread::Result<Vec<Outcome>> {
         let (sender, results) = mpsc::channel();
         let mut progress = Progress::new(self.jobs.len());
         let mut outcomes = BTreeMap::new();
@@ -123,15 +126,15 @@ impl Check<'_> {
                 progress.show(&self.jobs[awaited], awaited);
                 continue;
             };
-            let outcome = result.map_err(|_| "The search has panicked, so it has no result.")?;
 
             free += threads;
-            if outcome.run.is_some() {
+            let goes_on = result.as_ref().is_ok_and(|outcome| outcome.run.is_none());
+            if !goes_on {
                 needed = needed.min(position + 1);
             }
-            outcomes.insert(position, outcome);
+            outcomes.insert(position, result);
         }
-        Ok(outcomes.into_values().take(needed).collect())
+        outcomes.into_values().take(needed).collect()
     }
 
     /// `None` if the job must wait. Stateright cannot add threads to a running search, so a large
@@ -153,7 +156,7 @@ impl Check<'_> {
     }
 
     fn search(&self, job: &Job, threads: usize) -> Outcome {
-        let Request { bug, property: wanted, seed, .. } = *self.request;
+        let Request { property: wanted, seed, .. } = *self.request;
         let scenario = if job.is_short { short_walk(job.scenario) } else { job.scenario };
 
         let progress = |stage, states| {
@@ -164,7 +167,7 @@ impl Check<'_> {
         };
         let search = Search { wanted, seed, threads, progress: &progress, ..Search::default() };
 
-        let mut outcome = search.run(&model_for(scenario, bug, wanted));
+        let mut outcome = search.run(&self.request.model(scenario));
         outcome.scenario.steps = job.scenario.steps;
         outcome
     }

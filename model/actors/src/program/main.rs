@@ -10,15 +10,19 @@ mod request;
 mod tables;
 
 use std::error::Error;
-use std::io::{self, Write, stdout};
+use std::io::{self, Write, stderr, stdout};
 use std::panic;
 use std::process::ExitCode;
 use std::sync::Once;
 
-use quorate_actors::Bug;
 use quorate_actors::results::{Outcome, Report};
+use quorate_actors::{Bug, uses_symmetry};
 
 use request::Request;
+
+/// A search spends much of its time on copies of states.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     // A panic in the protocol breaks NoFatalError, and happens again in each replay of that run.
@@ -27,13 +31,15 @@ fn main() -> ExitCode {
     panic::set_hook(Box::new(move |panic| once.call_once(|| report_panic(panic))));
 
     let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.display().to_string()));
-    match run(&words) {
-        Ok(code) => code,
-        Err(error) => {
-            eprintln!("{error}");
-            ExitCode::from(2)
-        }
-    }
+    let result = panic::catch_unwind(|| run(&words));
+    let result =
+        result.unwrap_or_else(|_| Err("The check has panicked, so it has no result.".into()));
+
+    result.unwrap_or_else(|error| {
+        // `eprintln!` would panic if stderr is closed.
+        let _ = writeln!(stderr(), "{error}");
+        ExitCode::from(2)
+    })
 }
 
 fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
@@ -47,7 +53,7 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
         return explore(&request);
     }
 
-    let outcomes = jobs::search_all(&request)?;
+    let outcomes = jobs::search_all(&request);
     let report = report(&outcomes, &request);
     print(&report, &request)?;
     Ok(exit_code(&report))
@@ -62,7 +68,7 @@ fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
         return Ok(ExitCode::SUCCESS);
     }
 
-    let outcomes = jobs::search_all(request)?;
+    let outcomes = jobs::search_all(request);
     let report = report(&outcomes, request);
     if let Some((scenario, run)) = report.run() {
         explorer::serve(*scenario, request.bug, Some(run), report.way_to_harm(), listener)?;
@@ -96,8 +102,26 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
     if request.verbose {
         paragraphs.push(tables::details(report));
     }
+    paragraphs.extend(note_on_symmetry(report, request).map(str::to_owned));
     paragraphs.push(report.verdict());
     writeln!(stdout(), "{}", paragraphs.join("\n\n"))
+}
+
+/// Says how the searches have counted their states. The usual way is only worth a line under `-v`.
+fn note_on_symmetry(report: &Report, request: &Request) -> Option<&'static str> {
+    let scenarios = report.outcomes.iter().map(|it| it.scenario);
+    let searched = Vec::from_iter(scenarios.filter(|it| !it.is_sampled()));
+
+    let prints_counts = request.verbose || report.run().is_none();
+    if searched.is_empty() || !prints_counts {
+        return None;
+    }
+
+    if searched.into_iter().all(|it| uses_symmetry(&request.model(it))) {
+        request.verbose.then_some("States that differ only in the names of servers count once.")
+    } else {
+        Some("Your own property or witness has turned the symmetry reduction off.")
+    }
 }
 
 fn exit_code(report: &Report) -> ExitCode {

@@ -1,6 +1,6 @@
 //! Shows on stderr how far the searches have come.
 
-use std::io::{IsTerminal, stderr};
+use std::io::{IsTerminal, Write, stderr};
 use std::time::{Duration, Instant};
 
 use quorate_actors::results::visited;
@@ -49,10 +49,10 @@ impl Progress {
             format!("{verb} {} ({place}): {done}, {} s", job.scenario.name, elapsed.as_secs());
 
         if self.is_terminal {
-            eprint!("{line:79}\r");
+            write(&format!("{line:79}\r"));
             self.next_line = elapsed + Duration::from_millis(200);
         } else {
-            eprintln!("{line}");
+            write(&format!("{line}\n"));
             self.next_line = elapsed + (2 * elapsed).min(Duration::from_secs(60));
         }
     }
@@ -61,7 +61,12 @@ impl Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         if self.is_terminal {
-            eprint!("{:79}\r", "");
+            write(&format!("{:79}\r", ""));
         }
     }
+}
+
+/// Ignores a closed or full stderr. `eprint!` would panic, in the thread that keeps the time limit.
+fn write(text: &str) {
+    let _ = stderr().write_all(text.as_bytes());
 }

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_actors::results::{DEFAULT_SEED, grouped};
-use quorate_actors::{BUGS, Bug, DEEP, REFINES, SCENARIOS, Scenario, WALKS};
+use quorate_actors::{BUGS, Bug, DEEP, REFINES, RaftModel, SCENARIOS, Scenario, WALKS, model_for};
 use quorate_spec::Term;
 
 use crate::help::{ALIASES, properties, unknown};
@@ -92,6 +92,11 @@ impl Request {
             None => [&SCENARIOS[..], &WALKS].concat(),
         };
         scenarios.into_iter().map(|scenario| self.bounds.applied_to(scenario)).collect()
+    }
+
+    /// The model that a search of this scenario takes.
+    pub(crate) fn model(&self, scenario: Scenario) -> RaftModel {
+        model_for(scenario, self.bug, self.property)
     }
 
     /// The scenario that `explore` shows from its start. `remove` has all that the model is about.

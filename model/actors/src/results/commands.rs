@@ -1,10 +1,35 @@
 //! The commands that a result tells the user to run next.
 
-use super::DEFAULT_SEED;
 use super::bounds::changed_bounds;
+use super::{DEFAULT_SEED, Outcome, Run};
+use crate::names::is_built_in;
 use crate::{Bug, SCENARIOS, Scenario, WALKS};
 
 pub(super) const PROGRAM: &str = "cargo run -p quorate-actors --";
+
+/// Whether the program can repeat this search. It knows no scenario and no code of another crate.
+pub(super) fn can_repeat(outcome: &Outcome) -> bool {
+    has_arguments(&outcome.scenario)
+        && outcome.verdicts.iter().all(|(name, _)| is_built_in(name))
+        && !outcome.run.as_ref().is_some_and(Run::is_from_another_crate)
+}
+
+/// Whether a name and some flags give a scenario with the same runs.
+fn has_arguments(scenario: &Scenario) -> bool {
+    let Some(usual) = Scenario::named(scenario.name) else { return false };
+
+    let Scenario { max_term, in_flight, crashes, steps, witnesses, is_monitored, .. } = *scenario;
+    let with_flags =
+        Scenario { max_term, in_flight, crashes, steps, witnesses, is_monitored, ..usual };
+
+    with_flags == *scenario && usual.is_sampled() == scenario.is_sampled()
+}
+
+/// A property's name as one word of a shell.
+pub(super) fn quoted(name: &str) -> String {
+    let is_plain = !name.is_empty() && name.chars().all(|it| it.is_alphanumeric() || it == '_');
+    if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
+}
 
 /// The arguments that search this scenario again, with its bounds.
 pub(super) fn arguments(scenario: &Scenario, bug: Bug, seed: u64) -> String {

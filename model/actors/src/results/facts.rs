@@ -62,7 +62,12 @@ fn effects(scenario: &Scenario, change: &Change, facts: &mut Vec<String>) {
     facts.push(format!("{:?} writes {written}.", change.id()));
 
     if effects.send.is_empty() {
-        facts.push("It sends nothing new.".into());
+        let sent = if change.sent.is_empty() {
+            "nothing new"
+        } else {
+            "only messages that have waited for its disk"
+        };
+        facts.push(format!("It sends {sent}."));
     }
     for Outgoing { needs, to, message: content } in &effects.send {
         let pending = new.writes.len();

@@ -42,6 +42,9 @@ pub(super) struct Quorum {
 }
 
 /// The sentences on this property or witness, and on the rules that the run breaks.
+///
+/// It says almost nothing, unless the run comes from a model [`with_monitor`](crate::with_monitor).
+/// The path of a [`Run`](super::Run) does.
 pub fn story(property: &str, run: &Steps) -> String {
     let Words { text, .. } = words(property, run);
     match broken_rules(run) {
@@ -331,7 +334,11 @@ pub(crate) fn commit_survives(run: &Steps) -> Option<Words> {
     let electors = voters_after_blackout(state, winner);
     let electors = smallest(electors, &|group| members.is_quorum(|id| group.has(id)));
 
-    let mut text = format!("{} That entry is on no disk of {lacking:?}.", commit_of(run, entry)?);
+    let mut text = commit_of(run, entry)?;
+    text += &match Vec::from_iter(lacking.ids())[..] {
+        [only] => format!(" {only:?}'s disk lacks that entry."),
+        _ => format!(" That entry is on no disk of {lacking:?}."),
+    };
     for loser in lacking.ids() {
         let step = since(run, &|state| !server(state, loser).disk.log.covers(entry));
         if step > 0 {

@@ -12,10 +12,12 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 use super::outcome::{Findings, Run};
 use super::shorten::shorten;
 use super::{Search, Sightings, Stage, decides, is_safety};
-use crate::{Action, RaftModel, Setup, symmetry};
+use crate::symmetry::symmetry_of;
+use crate::{Action, RaftModel, Setup};
 
 /// Stateright's own time limit does not stop a search with one thread. A property of this name does.
-const STOP: &str = "Interrupted";
+/// The null character keeps it apart from the names that users choose.
+const STOP: &str = "\0stop";
 
 /// The way on which Stateright has reached a goal. It has many detours.
 struct LongRun {
@@ -26,38 +28,49 @@ struct LongRun {
 impl Search<'_> {
     /// The search begins anew. It keeps the `near` findings, because it may end early.
     pub(super) fn exhaust(&self, model: &RaftModel, near: &Findings) -> Findings {
-        let (mut findings, mut long_run) = self.depth_first(model, self.threads, Stage::First);
-
-        // Where several threads stop depends on their timing. One thread repeats itself exactly.
-        if long_run.is_some() && self.threads > 1 {
-            match self.depth_first(model, 1, Stage::Repeat) {
-                repeated @ (_, Some(_)) => (findings, long_run) = repeated,
-                // The time limit has ended the repeat. The violation still counts, without a run.
-                (repeated, None) => {
-                    findings.include(&repeated);
-                    long_run = None;
-                }
-            }
-        }
+        let (mut findings, long_run) = self.as_with_one_thread(model);
 
         findings.include(near);
         findings.run = long_run.and_then(|run| self.short_run(model, run));
         findings
     }
 
+    /// Where several threads stop depends on their timing, and so does whether they meet a run or a
+    /// panic first. One thread repeats itself exactly.
+    fn as_with_one_thread(&self, model: &RaftModel) -> (Findings, Option<LongRun>) {
+        let first = self.depth_first(model, self.threads, Stage::First);
+        if self.threads <= 1 || matches!(first, Ok((_, None))) {
+            return or_panic(first);
+        }
+
+        let (repeated, long_run) = or_panic(self.depth_first(model, 1, Stage::Repeat));
+        if long_run.is_some() {
+            return (repeated, long_run);
+        }
+
+        // The time limit has ended the repeat. The panic still counts, and so does a violation.
+        let (mut findings, _) = or_panic(first);
+        findings.include(&repeated);
+        (findings, None)
+    }
+
+    /// The error is the panic of one of Stateright's threads.
     fn depth_first(
         &self,
         model: &RaftModel,
         threads: usize,
         stage: Stage,
-    ) -> (Findings, Option<LongRun>) {
+    ) -> thread::Result<(Findings, Option<LongRun>)> {
         let watched = self.watched(model);
         let Setup { sightings, is_stopped, .. } = watched.cfg.clone();
         let ends = self.goals(model).map(|goal| goal.name).chain([STOP]).collect();
         is_stopped.store(self.is_stopped(stage, 0), Ordering::Relaxed);
 
         // Only Stateright's depth-first search knows symmetry.
-        let builder = watched.checker().threads(threads).symmetry_fn(symmetry(&model.cfg));
+        let mut builder = watched.checker().threads(threads);
+        if let Some(representative) = symmetry_of(model) {
+            builder = builder.symmetry_fn(representative);
+        }
         let mut checker = builder.finish_when(HasDiscoveries::AnyOf(ends)).spawn_dfs();
 
         // When one thread ends or panics, Stateright ends the others.
@@ -69,7 +82,7 @@ impl Search<'_> {
             }
         }
         for handle in handles {
-            handle.join().unwrap_or_else(|panic| resume_unwind(panic));
+            handle.join()?;
         }
 
         let mut paths = checker.discoveries();
@@ -84,7 +97,7 @@ impl Search<'_> {
         let is_complete = long_run.is_none() && !is_interrupted;
 
         let states = checker.unique_state_count();
-        (Findings { decided, states, run: None, is_complete }, long_run)
+        Ok((Findings { decided, states, run: None, is_complete }, long_run))
     }
 
     /// The model with the property [`STOP`], which also notes the witnesses. Stateright would store
@@ -118,4 +131,8 @@ impl Search<'_> {
 
         if is_stopped() { None } else { Some(Run::of(model, self.goals(model), &actions)) }
     }
+}
+
+fn or_panic<T>(result: thread::Result<T>) -> T {
+    result.unwrap_or_else(|panic| resume_unwind(panic))
 }

@@ -15,7 +15,8 @@ use std::ops::ControlFlow;
 
 use stateright::{Expectation, Property};
 
-use crate::{REFINES, RaftModel, State};
+use crate::names::{assert_unambiguous, is_built_in};
+use crate::{REFINES, RaftModel, State, deprecated};
 pub use harm::SearchForHarm;
 use outcome::Findings;
 pub use outcome::{Outcome, Run, Verdict};
@@ -51,7 +52,7 @@ pub enum Stage {
     /// It has found no run yet.
     #[default]
     First,
-    /// Several threads have found a run, and one thread repeats their search.
+    /// Several threads have found a run or have panicked, and one thread repeats their search.
     Repeat,
     /// It looks for a shorter run.
     Shorten,
@@ -72,6 +73,9 @@ impl Default for Search<'_> {
 }
 
 /// A [`Search`] with one thread and no time limit.
+///
+/// # Panics
+/// Where [`Search::run`] does.
 pub fn search(
     model: RaftModel,
     wanted: Option<&str>,
@@ -80,7 +84,11 @@ pub fn search(
 ) -> Outcome {
     let progress = |_, states| {
         progress(states);
-        ControlFlow::Continue(())
+        if deprecated::is_interrupted() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     };
     Search { wanted, seed, progress: &progress, ..Search::default() }.run(&model)
 }
@@ -89,8 +97,12 @@ impl Search<'_> {
     /// The same search gives the same run, and so does a search for that run's property.
     ///
     /// # Panics
-    /// If any of Stateright's threads panics.
+    /// - If a condition panics.
+    /// - If the model has an `Eventually` property, or one name for two conditions.
+    /// - If the model lacks the wanted name, or a witness of your own that the scenario lists.
     pub fn run(&self, model: &RaftModel) -> Outcome {
+        self.assert_can_judge(model);
+
         if self.is_stopped(Stage::First, 0) {
             return Findings::default().judge(model);
         }
@@ -106,6 +118,29 @@ impl Search<'_> {
             return self.add_harm(model, outcome);
         }
         outcome
+    }
+
+    /// Refuses each question to which the search would answer with a false pass.
+    fn assert_can_judge(&self, model: &RaftModel) {
+        assert_unambiguous(&model.properties);
+
+        for Property { expectation, name, .. } in &model.properties {
+            assert!(
+                *expectation != Expectation::Eventually,
+                "{name} is an `Eventually` property, but this search checks no progress. Use \
+                 `Always`, or `Sometimes` for a witness."
+            );
+        }
+
+        // A program may remove the built-in witnesses, to save time.
+        let listed = model.cfg.witnesses.iter().copied().filter(|name| !is_built_in(name));
+        for name in listed.chain(self.wanted) {
+            assert!(
+                model.properties.iter().any(|it| it.name == name),
+                "The model has no property or witness {name}. Correct the name, add it to the \
+                 model, or ask `model_for` for it."
+            );
+        }
     }
 
     fn visit_all(&self, model: &RaftModel) -> Outcome {

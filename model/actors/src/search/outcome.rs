@@ -6,8 +6,13 @@ use quorate_spec::Term;
 use stateright::{Model, Path, Property};
 
 use super::{SearchForHarm, decides, is_safety};
+use crate::origin::is_original;
 use crate::results::story;
 use crate::{Action, Invariant, PROPERTIES, REFINES, RaftModel, Scenario, State, with_monitor};
+
+/// Ends the story of a run that no command can find. A field of [`Run`] for that would break programs.
+const FROM_ANOTHER_CRATE: &str =
+    " The model has code from another crate, so the program quorate-actors cannot open this run.";
 
 /// What a search has found.
 pub struct Outcome {
@@ -70,6 +75,10 @@ impl Run {
         self.verb == "violates"
     }
 
+    pub(crate) fn is_from_another_crate(&self) -> bool {
+        self.story.ends_with(FROM_ANOTHER_CRATE)
+    }
+
     /// Replays these actions through the monitor. The run is about the first goal that its last state decides.
     pub(super) fn of<'a>(
         model: &RaftModel,
@@ -82,7 +91,11 @@ impl Run {
         let goal = goals.into_iter().find(|goal| decides(goal, model, path.last_state()));
         let goal = goal.expect("the run ends at a goal");
 
-        let story = story(goal.name, &path.clone().into_vec());
+        let mut story = story(goal.name, &path.clone().into_vec());
+        if !is_original(model) {
+            story += FROM_ANOTHER_CRATE;
+        }
+
         let verb = if is_safety(goal) { "violates" } else { "reaches" };
         Run { property: goal.name, verb, path, story, search_for_harm: None }
     }
@@ -131,11 +144,14 @@ impl Findings {
         let (properties, witnesses): (Vec<_>, Vec<_>) =
             model.properties.iter().partition(|it| is_safety(it));
 
-        // Beside a counterexample, only its own violations are named. The reader could not see the others.
-        if let Some(run) = self.run.as_ref().filter(|run| run.is_counterexample()) {
+        if let Some(run) = &self.run {
             let states = run.path.clone().into_states();
             for property in &properties {
-                self.decided.remove(property.name);
+                // Beside a counterexample, only its own violations are named. The reader could not
+                // see the others.
+                if run.is_counterexample() {
+                    self.decided.remove(property.name);
+                }
                 if states.iter().any(|state| decides(property, model, state)) {
                     self.decided.insert(property.name);
                 }

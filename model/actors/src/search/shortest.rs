@@ -1,6 +1,6 @@
 //! Finds a shortest run to a goal, breadth first. Only Stateright's search can say that a property holds.
 //!
-//! Stateright's breadth-first search has no symmetry, so it would visit up to six times as many states.
+//! Stateright's breadth-first search has no symmetry, so it would visit many more states.
 
 use std::collections::{HashSet, VecDeque};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -8,7 +8,8 @@ use std::iter::successors;
 
 use stateright::Model;
 
-use crate::{Action, RaftModel, State, symmetry};
+use crate::symmetry::symmetry_of;
+use crate::{Action, RaftModel, State};
 
 /// An action, and the position of the step before it.
 struct Step {
@@ -29,7 +30,7 @@ pub(super) fn shortest(
     most_states: usize,
     is_goal: &mut dyn FnMut(&State) -> bool,
 ) -> End {
-    let representative = symmetry(&model.cfg);
+    let representative = symmetry_of(model).unwrap_or(State::clone);
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
 
     let first = model.init_states().remove(0);

@@ -61,6 +61,10 @@ pub(crate) fn sample(
     stops_at: &mut dyn FnMut(&State) -> bool,
 ) -> Sample {
     let first = Place::first(model.init_states().remove(0));
+    if stops_at(&first.state) {
+        return Sample { walks: 0, steps: 0, run: Some(Vec::new()) };
+    }
+
     let mut walker = Walker {
         model,
         stops_at,

@@ -5,23 +5,17 @@ pub(crate) mod stakes;
 
 use quorate_spec::{Kind, Message, RoleName};
 
-use crate::{Group, Msg, PROPERTIES, RaftModel, Server, State};
+use crate::{Group, Invariant, Msg, RaftModel, Server, State};
 
 /// A name, and whether a state shows that event.
 pub(crate) type Witness = (&'static str, fn(&RaftModel, &State) -> bool);
 
-/// The witnesses that put a property at stake, and then those of single scenarios.
-pub(crate) fn all() -> Vec<Witness> {
-    let of_properties = PROPERTIES.iter().flat_map(|property| property.witnesses);
-
-    // Several properties may share a witness.
-    let mut all: Vec<Witness> = Vec::new();
-    for (name, condition) in of_properties.chain(events::ALL) {
-        if all.iter().all(|(known, _)| known != name) {
-            all.push((name, *condition));
-        }
-    }
-    all
+/// The witnesses that put these properties at stake, and then those of single scenarios. A witness
+/// occurs again if several properties share it.
+pub(crate) fn of(
+    properties: impl IntoIterator<Item = &'static Invariant>,
+) -> impl Iterator<Item = &'static Witness> {
+    properties.into_iter().flat_map(|property| property.witnesses).chain(events::ALL)
 }
 
 /// A message of the protocol that is in flight.

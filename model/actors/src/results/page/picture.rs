@@ -39,7 +39,8 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
     let broken = broken_property(page, last);
     let mut verdict = match broken {
         Some(name) => {
-            format!("<b style='color: #ff8787'>{name} is broken.</b> {}", (page.story)(name, &run))
+            let story = escaped(&(page.story)(name, &run));
+            format!("<b style='color: #ff8787'>{} is broken.</b> {story}", escaped(name))
         }
         None if page.run.is_none() && steps.is_empty() => invitation(page),
         None => unharmed(page, &run),
@@ -81,6 +82,11 @@ fn broken_property(page: &Page, position: &dyn Position) -> Option<&'static str>
         Some((served, _)) if broken.contains(&served) => Some(served),
         _ => broken.first().copied(),
     }
+}
+
+/// A user's property may have a name such as "commit<last".
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;")
 }
 
 fn planted(bug: Bug) -> String {

@@ -1,0 +1,285 @@
+//! A user's own properties, witnesses, boundaries and rules, as another crate adds them.
+//!
+//! `.ci/actor-recipe` tests the records that a user adds to `PROPERTIES`.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use quorate_actors::results::Report;
+use quorate_actors::search::{DEFAULT_SEED, Outcome, Search, Verdict};
+use quorate_actors::{
+    Action, Bug, PROPERTIES, REFINES, RaftModel, Scenario, Setup, State, model, model_for,
+    model_of, uses_symmetry, with_monitor,
+};
+use quorate_spec::{NodeId, Protocol, Refusal, Rules, Sound};
+use stateright::Expectation::{self, Always, Eventually, Sometimes};
+use stateright::actor::Network;
+use stateright::{Checker, Model, Property};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+type Condition = fn(&RaftModel, &State) -> bool;
+
+/// A user's record in `PROPERTIES` will hardly have this name.
+const OWN: &str = "AddedByThisTest";
+
+fn named(name: &str) -> Scenario {
+    Scenario::named(name).expect("the scenario exists")
+}
+
+fn with_own(scenario: &str, expectation: Expectation, condition: Condition) -> RaftModel {
+    model(named(scenario), Bug::None).property(expectation, OWN, condition)
+}
+
+fn leads<const SERVER: usize>(_: &RaftModel, state: &State) -> bool {
+    state.actor_states[SERVER].node.is_leader()
+}
+
+fn never_leads<const SERVER: usize>(model: &RaftModel, state: &State) -> bool {
+    !leads::<SERVER>(model, state)
+}
+
+const NEVER_LEADS: [Condition; 3] = [never_leads::<0>, never_leads::<1>, never_leads::<2>];
+
+fn search(model: &RaftModel) -> Outcome {
+    Search::default().run(model)
+}
+
+fn actions(outcome: Outcome) -> Vec<Action> {
+    outcome.run.expect("the search finds a run").path.into_actions()
+}
+
+fn report(outcome: Outcome, bug: Bug) -> String {
+    let text = Report { outcomes: &[outcome], bug, wanted: None, seed: DEFAULT_SEED }.to_string();
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+/// Every server votes for this candidate, even after another vote.
+#[derive(Clone)]
+struct Favours(NodeId);
+
+impl Rules for Favours {
+    fn vote_is_free(&self, vote: Option<NodeId>, candidate: NodeId) -> Result<(), Refusal> {
+        if candidate == self.0 { Ok(()) } else { Sound.vote_is_free(vote, candidate) }
+    }
+}
+
+fn favouring(server: u64) -> RaftModel {
+    let scenario = named("wipe");
+    model_of(scenario, Protocol { rules: Favours(NodeId(server)), params: scenario.params })
+}
+
+// ---- Symmetry hides no state ----
+
+#[test]
+fn each_server_can_lead_with_any_number_of_threads() {
+    for scenario in ["wipe", "elect", "stall"] {
+        for (server, condition) in NEVER_LEADS.into_iter().enumerate() {
+            let model = with_own(scenario, Always, condition);
+
+            let [one, two, eight] = [1, 2, 8].map(|threads| {
+                let outcome = Search { threads, ..Search::default() }.run(&model);
+                assert!(outcome.says(OWN, Verdict::Violated), "n{server}, {scenario}, {threads}");
+                actions(outcome)
+            });
+            assert!(one == two && one == eight, "n{server} in {scenario}");
+        }
+    }
+}
+
+#[test]
+fn the_run_to_each_servers_witness_is_a_shortest_one() {
+    let conditions: [Condition; 3] = [leads::<0>, leads::<1>, leads::<2>];
+
+    for condition in conditions {
+        let outcome = Search { wanted: Some(OWN), ..Search::default() }
+            .run(&with_own("wipe", Sometimes, condition));
+
+        // A timeout, and two round trips of three steps.
+        assert_eq!(actions(outcome).len(), 7);
+    }
+}
+
+#[test]
+fn the_search_for_harm_meets_each_server() {
+    for condition in NEVER_LEADS {
+        // The monitor rejects the first vote, which comes before any leader.
+        let model = model_for(named("wipe"), Bug::ForgetsVote, Some(REFINES));
+        let outcome = search(&model.property(Always, OWN, condition));
+
+        assert!(outcome.says(REFINES, Verdict::Violated));
+        assert_eq!(outcome.run.map(|run| run.property), Some(OWN));
+    }
+}
+
+#[test]
+fn rules_that_favour_any_one_server_elect_two_leaders() {
+    for server in 0..3 {
+        assert!(search(&favouring(server)).says("ElectionSafety", Verdict::Violated), "n{server}");
+    }
+}
+
+fn n0_stays_a_follower(setup: &Setup, state: &State) -> bool {
+    let servers = state.actor_states.iter().map(|server| &***server);
+    let messages = state.network.iter_deliverable().map(|envelope| envelope.msg);
+
+    setup.contains(servers, messages, state.network.len())
+        && state.actor_states[0].node.campaign().is_none()
+}
+
+#[test]
+fn a_changed_model_has_all_states_of_staterights_plain_search() {
+    let usual = || model(named("wipe"), Bug::None);
+
+    let mut under_our_name = usual();
+    under_our_name.properties[0].condition = |_, _| true;
+
+    let mut one_actor = usual();
+    one_actor.actors[2] = favouring(7).actors.remove(2);
+
+    for (change, model) in [
+        ("property", with_own("wipe", Always, |_, _| true)),
+        ("witness", with_own("wipe", Sometimes, |_, _| false)),
+        ("condition", under_our_name),
+        ("boundary", usual().within_boundary(n0_stays_a_follower)),
+        ("rules", favouring(7)),
+        ("actor", one_actor),
+        ("network", usual().init_network(Network::new_unordered_duplicating([]))),
+    ] {
+        let plain = model.clone().checker().spawn_dfs().join();
+        assert_eq!(search(&model).states, plain.unique_state_count(), "{change}");
+    }
+
+    assert!(!uses_symmetry(&usual().max_crashes(1)));
+}
+
+/// The tests of the recorded counts rely on this one.
+#[test]
+fn the_projects_own_conditions_keep_the_symmetry() {
+    const ADVICE: &str = "add a new claim or witness to SYMMETRIC, if it treats all servers alike";
+    let has_users_record = PROPERTIES.iter().any(|it| !it.is_claimed());
+
+    for scenario in Scenario::all().filter(|it| !it.is_sampled()) {
+        assert_eq!(uses_symmetry(&model(scenario, Bug::None)), !has_users_record, "{ADVICE}");
+
+        // A planted bug leaves out a user's records.
+        let mut planted = with_monitor(&model_for(scenario, Bug::VotesTwice, Some(REFINES)));
+        assert!(uses_symmetry(&planted), "{ADVICE}");
+
+        planted.properties.truncate(1);
+        assert!(uses_symmetry(&planted));
+    }
+}
+
+// ---- No other false pass ----
+
+fn refusal(model: &RaftModel, wanted: Option<&str>) -> String {
+    let search = AssertUnwindSafe(|| drop(Search { wanted, ..Search::default() }.run(model)));
+    *catch_unwind(search).expect_err("the search refuses").downcast().expect("it says why")
+}
+
+#[test]
+fn a_property_about_progress_is_refused() {
+    for scenario in ["wipe", "walk3"] {
+        let why = refusal(&with_own(scenario, Eventually, |_, _| false), None);
+        assert!(why.contains(OWN) && why.contains("checks no progress"), "{why}");
+    }
+}
+
+#[test]
+fn a_name_that_the_model_lacks_is_refused() {
+    let listing = Scenario { witnesses: &[OWN], ..named("wipe") };
+
+    for (model, wanted, name) in [
+        (model(named("wipe"), Bug::None), Some(OWN), OWN),
+        (model(named("wipe"), Bug::ForgetsVote), Some(REFINES), REFINES),
+        (model(listing, Bug::None), None, OWN),
+    ] {
+        let why = refusal(&model, wanted);
+        assert!(why.contains(&format!("no property or witness {name}.")), "{why}");
+    }
+}
+
+#[test]
+fn one_name_for_two_conditions_is_refused() {
+    for name in ["RivalInLeadersTerm", "ElectionSafety"] {
+        for expectation in [Sometimes, Always] {
+            let mut model = model(named("wipe"), Bug::None);
+            model.properties.push(Property { expectation, name, condition: |_, _| false });
+
+            let why = refusal(&model, None);
+            assert!(why.contains(&format!("Two conditions have the name {name}.")), "{why}");
+        }
+    }
+}
+
+#[test]
+fn a_model_may_repeat_a_condition_or_lack_the_witnesses() {
+    let mut model = model(named("wipe"), Bug::None);
+    model.properties.extend_from_within(..);
+    assert!(search(&model).says("ElectionSafety", Verdict::Holds));
+
+    model.properties.truncate(1);
+    assert!(search(&model).says("ElectionSafety", Verdict::Vacuous));
+}
+
+#[test]
+fn a_false_property_named_interrupted_is_violated() {
+    let mut model = model(named("wipe"), Bug::None);
+    model.properties.clear();
+
+    let outcome = search(&model.property(Always, "Interrupted", never_leads::<0>));
+    assert!(outcome.says("Interrupted", Verdict::Violated) && !outcome.is_interrupted);
+}
+
+#[test]
+fn the_first_state_is_judged() {
+    // The first step of a walk changes a server, so later states differ.
+    let is_later: Condition = |model, state| *state != model.init_states()[0];
+
+    for scenario in [named("wipe"), Scenario { steps: 1, ..named("walk3") }] {
+        let outcome = search(&model(scenario, Bug::None).property(Always, OWN, is_later));
+
+        assert!(outcome.says(OWN, Verdict::Violated), "{}", scenario.name);
+        assert_eq!(actions(outcome), []);
+    }
+}
+
+#[test]
+fn a_witness_that_no_state_shows_fails_only_a_scenario_that_lists_it() {
+    let text = report(search(&with_own("wipe", Sometimes, |_, _| false)), Bug::None);
+    assert!(text.contains(&format!("{OWN} is not seen")) && text.contains("Passed: "), "{text}");
+
+    let listing = model(Scenario { witnesses: &[OWN], ..named("wipe") }, Bug::None);
+    let text = report(search(&listing.property(Sometimes, OWN, |_, _| false)), Bug::None);
+    assert!(text.ends_with(&format!("never reaches its witness {OWN}.")), "{text}");
+}
+
+// ---- The report ----
+
+#[test]
+fn a_pass_names_the_property_and_has_all_bounds() {
+    let text = report(search(&with_own("wipe", Always, |_, _| true)), Bug::None);
+
+    assert!(text.contains(&format!("{OWN} is true in every state")), "{text}");
+    assert!(text.contains("No leader sends entries.") && !text.contains(" -v "), "{text}");
+}
+
+#[test]
+fn a_failure_has_its_run_but_no_command_that_cannot_find_it() {
+    let bug = Bug::VotesTwice;
+    let harmless = Scenario { name: "mine", crashes: Some(0), ..named("wipe") };
+
+    for (model, bug, broken) in [
+        (with_own("wipe", Always, never_leads::<0>), Bug::None, OWN),
+        (favouring(0), Bug::None, "ElectionSafety"),
+        (model(named("wipe"), bug).within_boundary(n0_stays_a_follower), bug, "ElectionSafety"),
+        (model(Scenario { has_slow_disks: true, ..named("elect") }, bug), bug, "ElectionSafety"),
+        (model_for(harmless, Bug::ForgetsVote, Some(REFINES)), Bug::ForgetsVote, REFINES),
+    ] {
+        let text = report(search(&model), bug);
+
+        assert!(text.contains(&format!("which violates {broken}:")), "{text}");
+        assert!(text.contains(" 1. n") && !text.contains("cargo run"), "{text}");
+    }
+}
