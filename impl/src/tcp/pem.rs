@@ -3,7 +3,7 @@
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::{Error, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tracing::{warn, warn_span};
+use tracing::warn;
 
 use super::tls::TlsError;
 
@@ -15,7 +15,6 @@ const BLANKS: [char; 3] = [' ', '\t', BYTE_ORDER_MARK];
 
 pub(super) fn authorities(pem: &[u8]) -> Result<RootCertStore, TlsError> {
     let file = "file of the authority";
-    let _span = warn_span!("reading", file).entered();
 
     let mut roots = RootCertStore::empty();
     for (number, root) in (1..).zip(certificates(file, pem)?) {
@@ -27,13 +26,12 @@ pub(super) fn authorities(pem: &[u8]) -> Result<RootCertStore, TlsError> {
 /// Returns at least one certificate.
 pub(super) fn certificate_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let file = "file of the certificate";
-    let _span = warn_span!("reading", file).entered();
 
     let chain = certificates(file, pem)?;
     for (number, certificate) in (1..).zip(&chain) {
         // No error, because peers ignore a certificate that they do not need. OpenSSL refuses the chain.
         if !is_readable(certificate) {
-            warn!("{}", damaged(number));
+            warn!(file, "{}", damaged(number));
         }
     }
     Ok(chain)
@@ -41,18 +39,18 @@ pub(super) fn certificate_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static
 
 pub(super) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     let file = "file of the private key";
-    let _span = warn_span!("reading", file).entered();
 
-    let key = PrivateKeyDer::from_pem_slice(&separate_pem(pem));
+    let key = PrivateKeyDer::from_pem_slice(&separate(Some(file), pem));
     key.map_err(|error| unreadable(file, &error))
 }
 
 fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     if String::from_utf8_lossy(pem).contains("-----BEGIN X509 CRL-----") {
-        warn!("skipping a revocation list: to refuse a certificate, replace its authority");
+        warn!(file, "skipping a revocation list: to refuse a certificate, replace its authority");
     }
 
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&separate_pem(pem)).collect();
+    let all: Result<Vec<_>, _> =
+        CertificateDer::pem_slice_iter(&separate(Some(file), pem)).collect();
     let all = all.map_err(|error| unreadable(file, &error))?;
     if all.is_empty() {
         return Err(TlsError::Pem { file, error: "the file contains no certificate".into() });
@@ -67,6 +65,11 @@ fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
 /// [`Tls`](super::Tls) does this itself. Call it for files that you give to rustls.
 #[must_use]
 pub fn separate_pem(pem: &[u8]) -> Vec<u8> {
+    separate(None, pem)
+}
+
+/// Each warning names the file itself. Under tracing's feature `log`, a span would be a warning too.
+fn separate(file: Option<&str>, pem: &[u8]) -> Vec<u8> {
     let text = String::from_utf8_lossy(pem);
     let mut parts = text.split(BEGIN);
     let mut separated = parts.next().unwrap_or_default().to_owned();
@@ -81,9 +84,10 @@ pub fn separate_pem(pem: &[u8]) -> Vec<u8> {
             separated.push('\n');
         } else if is_joined {
             // Release 8 accepts such a file, so this is no error.
-            warn!("skipping a damaged part of a PEM file: check the certificate files");
+            warn!(file, "skipping a damaged part of a PEM file: check the certificate files");
         } else if !before.is_empty() && is_intact(&section) {
             warn!(
+                file,
                 "skipping a part of a PEM file that has text before -----BEGIN: delete that part, \
                  or put -----BEGIN at the start of a line"
             );

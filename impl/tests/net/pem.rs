@@ -1,7 +1,12 @@
 //! PEM files that are malformed or joined.
 
+use std::fs;
+
 use quorate::tcp::{Tls, TlsError};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use tracing::subscriber::{NoSubscriber, with_default};
+use tracing::{Dispatch, Level};
+use tracing_subscriber::fmt::format::FmtSpan;
 
 use crate::rig::Authority;
 
@@ -148,4 +153,41 @@ fn a_first_part_on_one_line_hides_no_part_that_was_joined_to_it() {
     let (chain, key) = authority.pem(1, 4000);
     let roots = Authority::new().root_pem().replace('\n', " ") + &authority.root_pem();
     assert!(is_trusted(&roots, &chain, &key));
+}
+
+/// What reading these files logs. As with tracing's feature `log`, each new span is a line too.
+fn warnings([authority, chain, key]: &[String; 3]) -> Vec<String> {
+    // With only one subscriber, a test without any could disable a warning for all threads.
+    let _second = Dispatch::new(NoSubscriber::new());
+
+    let log = tempfile::NamedTempFile::new().expect("a temporary file can be created");
+    let lines =
+        tracing_subscriber::fmt().with_max_level(Level::WARN).with_span_events(FmtSpan::NEW);
+    let subscriber = lines.with_writer(log.reopen().expect("the file opens")).finish();
+    with_default(subscriber, || read(authority, chain, key)).expect("the files are accepted");
+
+    fs::read_to_string(log).expect("the log is text").lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn healthy_files_cause_no_warning_and_each_warning_names_its_file() {
+    let authority = Authority::new();
+    let (chain, key) = authority.pem(1, 4000);
+    let healthy = [authority.root_pem(), chain, key];
+    assert_eq!(warnings(&healthy), Vec::<String>::new());
+
+    let disabled = format!("# {}", authority.root_pem());
+    let revocations = "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
+    for (position, name, addition) in [
+        (0, "file of the authority", revocations),
+        (0, "file of the authority", &disabled),
+        (1, "file of the certificate", &disabled),
+        (2, "file of the private key", &disabled),
+    ] {
+        let mut files = healthy.clone();
+        files[position] += addition;
+
+        let lines = warnings(&files);
+        assert!(lines.len() == 1 && lines[0].contains(name), "{lines:?}");
+    }
 }

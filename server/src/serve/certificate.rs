@@ -17,8 +17,12 @@ impl AuthorityExpiry {
     /// stops no node.
     pub(crate) fn read(&self, pem: &[u8]) {
         let all: Vec<_> = CertificateDer::pem_slice_iter(pem).flatten().collect();
-        for why in all.iter().filter_map(wrong_date) {
-            warn!("nodes accept a certificate in --authority that other programs refuse: {why}");
+        for (number, certificate) in (1..).zip(&all) {
+            if let Some(why) = wrong_date(certificate) {
+                warn!(
+                    "nodes accept certificate {number} in --authority, which other programs refuse: {why}"
+                );
+            }
         }
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = expiry(&all);
     }

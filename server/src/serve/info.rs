@@ -25,6 +25,12 @@ impl Proposals {
             server.push(format!("run_id:{}", run_id(self.node.id())));
         }
 
+        // Redis counts the clients that wait in BLPOP, WAIT and the like. This server has no such command.
+        let clients = [
+            format!("connected_clients:{}", self.budget.clients()),
+            "blocked_clients:0".to_owned(),
+        ];
+
         let memory = [
             format!("used_memory:{}", data.bytes()),
             format!("used_memory_rss:{}", memory::resident()),
@@ -49,7 +55,7 @@ impl Proposals {
 
         let sections = [
             ("Server", &server[..]),
-            ("Clients", &[format!("connected_clients:{}", self.budget.clients())]),
+            ("Clients", &clients),
             ("Memory", &memory),
             ("Persistence", &["loading:0".to_owned()]),
             ("Stats", &stats),

@@ -236,6 +236,7 @@ fn an_expired_certificate_for_clients_replaces_no_valid_one_and_each_certificate
     cluster.signal(1, "HUP");
     eventually("the metric follows", || scrape().filter(|it| it.contains("} 1577836800\n")));
     eventually("the node warns", || cluster.log(1).contains("other programs refuse").then_some(()));
+    assert!(cluster.log(1).contains("certificate 2 in --authority"), "{}", cluster.log(1));
 
     certify_until(&cluster, "localhost", 2020);
     cluster.signal(1, "HUP");

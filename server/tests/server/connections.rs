@@ -1,14 +1,15 @@
 //! Long pipelines, clients that leave, lost leaders, and browsers.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::Shutdown;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, eventually, has};
 
 #[test]
 fn a_client_may_send_a_long_pipeline_before_it_reads() {
@@ -174,4 +175,24 @@ fn a_web_page_reaches_no_data() {
         assert_eq!(status(host), "403", "{host}");
     }
     assert_eq!(["localhost:1", "127.0.0.2", "[::1]:8379"].map(status), ["200"; 3]);
+}
+
+#[test]
+fn the_statistics_of_redis_cli_have_no_missing_number() {
+    if !has("redis-cli", "redis-tools") {
+        return;
+    }
+    let cluster = Cluster::found("stat", &[1]);
+
+    // A pipe gets the rows only once they fill a buffer, so they must come quickly.
+    let mut command = Command::new("redis-cli");
+    command.args(["-h", "127.0.0.1", "-p", &cluster.port(1).to_string(), "--stat", "-i", "0.001"]);
+    let mut program = command.stdout(Stdio::piped()).spawn().expect("the program starts");
+
+    let row = BufReader::new(program.stdout.take().expect("a pipe")).lines().nth(2);
+    program.kill().and_then(|()| program.wait()).expect("the program ends");
+
+    // The columns begin with keys, memory, clients and blocked clients.
+    let row = row.expect("a row follows the headings").expect("UTF-8");
+    assert!(row.split_whitespace().nth(3) == Some("0") && !row.contains('-'), "{row}");
 }

@@ -163,8 +163,18 @@ fn change_the_authority(cluster: &Cluster, installed: &KeyFolder, new: &KeyFolde
 fn assert_refuses(cluster: &Cluster, keys: &KeyFolder) {
     for id in VOTERS {
         for holder in ["operator", &format!("node-{id}")] {
-            let answer = keys.connect(cluster, id, holder).unwrap().ask("/status");
+            let mut connection = keys.connect(cluster, id, holder).unwrap();
+            let from = format!("from={} ", connection.0.get_ref().sock.local_addr().unwrap());
+
+            let answer = connection.ask("/status");
             assert!(answer.is_err(), "{holder} at node {id}: {answer:?}");
+
+            // A timeout is an error too. The manual takes only this line of the log as proof.
+            let proof = ["refused an operator", &from, "invalid peer certificate"];
+            let is_proof = |line: &str| proof.iter().all(|part| line.contains(part));
+            eventually("the node refuses the certificate", || {
+                cluster.log(id).lines().position(is_proof)
+            });
         }
     }
 }
