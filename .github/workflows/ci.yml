@@ -21,6 +21,8 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
+      # Otherwise the container would not see the loop devices that the tests create.
+      volumes: ["/dev:/dev"]
     steps:
       - uses: actions/checkout@v5
         with:

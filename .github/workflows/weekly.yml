@@ -15,8 +15,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # `everything` is every slice of `check --all`, with the mutants.
-        stage: [everything, reductions, mutation, actor-mutants, actor-deep, lean, campaign]
+        # `everything` is every slice of `check --all`, with the mutants. `checker` has the searches that the gate skips.
+        stage: [everything, checker, reductions, mutation, actor-scenarios, actor-mutants, actor-deep, lean, campaign]
     runs-on: ubuntu-24.04
     # More than the budgets that `.ci/long` gives any of these stages and its build.
     timeout-minutes: 200
