@@ -62,7 +62,7 @@ pub type Action = ActorModelAction<Msg, Timer, ()>;
 /// find here what the threads of one search share.
 #[derive(Clone)]
 pub struct Setup {
-    /// The start and the bounds.
+    /// The start and the bounds. Change them before you build the model: each actor keeps a copy.
     pub scenario: Scenario,
     /// `None` under a user's rules.
     origin: Option<Arc<Origin>>,

@@ -8,7 +8,7 @@ use stateright::Property;
 use stateright::actor::{LossyNetwork, Network};
 
 use crate::names::is_same;
-use crate::{Msg, RaftModel, Setup, Shared, State};
+use crate::{Msg, RaftModel, Scenario, Setup, Shared, State};
 
 /// The parts of a model, as [`model_for`](crate::model_for) has returned them.
 pub(crate) struct Origin {
@@ -40,9 +40,21 @@ pub(crate) fn is_original(model: &RaftModel) -> bool {
     let is_known = |property| origin.properties.iter().any(|it| is_same(it, property));
 
     actors.eq(origin.first_servers.iter().map(Shared::address))
+        && keeps_scenario(model)
         && model.init_network == origin.network
         && model.lossy_network == origin.losses
         && model.max_crashes == 0
         && fn_addr_eq(model.within_boundary, origin.boundary)
         && model.properties.iter().all(is_known)
+}
+
+/// Whether the scenario in `cfg` has the same runs as the one from which the actors were built.
+pub(crate) fn keeps_scenario(model: &RaftModel) -> bool {
+    let Scenario { name, witnesses, steps, is_monitored, keeps_journals, .. } = model.cfg.scenario;
+
+    model.actors.iter().all(|actor| {
+        let built =
+            Scenario { name, witnesses, steps, is_monitored, keeps_journals, ..actor.scenario };
+        built == model.cfg.scenario && built.is_sampled() == actor.scenario.is_sampled()
+    })
 }

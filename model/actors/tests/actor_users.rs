@@ -3,6 +3,7 @@
 //! `.ci/actor-recipe` tests the records that a user adds to `PROPERTIES`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::Command;
 
 use quorate_actors::results::Report;
 use quorate_actors::search::{DEFAULT_SEED, Outcome, Search, Verdict};
@@ -197,6 +198,44 @@ fn a_name_that_the_model_lacks_is_refused() {
     ] {
         let why = refusal(&model, wanted);
         assert!(why.contains(&format!("no property or witness {name}.")), "{why}");
+    }
+}
+
+#[test]
+fn a_report_fails_for_a_wanted_name_that_no_search_had() {
+    let outcomes = [search(&model(named("wipe"), Bug::None))];
+
+    for (name, passes) in [(OWN, false), ("LostVoterAsked", true)] {
+        let report =
+            Report { outcomes: &outcomes, bug: Bug::None, wanted: Some(name), seed: DEFAULT_SEED };
+        assert_eq!(report.has_passed(), passes, "{report}");
+    }
+}
+
+#[test]
+fn bounds_that_exclude_the_first_state_are_refused() {
+    let why = refusal(&with_own("wipe", Always, |_, _| false).within_boundary(|_, _| false), None);
+    assert!(why.contains("The first state of `wipe` is outside"), "{why}");
+}
+
+#[test]
+#[ignore = "it prints a warning, so the next test runs it in a process of its own"]
+fn a_scenario_that_changes_in_a_built_model_is_still_searched() {
+    let mut model = model(named("wipe"), Bug::None);
+    model.cfg.scenario.has_slow_disks = true;
+
+    assert!(search(&model).is_complete() && !uses_symmetry(&model));
+}
+
+#[test]
+fn only_that_late_change_of_a_scenario_gets_a_warning() {
+    for (test, warns) in [("changes_in_a_built_model", true), ("search_for_harm_meets", false)] {
+        let this_program = std::env::current_exe().expect("the program has a path");
+        let output = Command::new(this_program).args([test, "--include-ignored"]).output();
+        let output = output.expect("the program starts");
+
+        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
+        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("Warning: "), warns, "{test}");
     }
 }
 

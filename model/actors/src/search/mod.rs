@@ -1,12 +1,14 @@
 //! Searches one scenario, and gives each property a verdict.
 //!
 //! `exhaustive.rs` calls Stateright, and only that search can say that a property holds. `outcome.rs`
-//! decides the verdicts. The other files look for runs, and shorten them.
+//! decides the verdicts, and `refusals.rs` checks the question first.
+//! The other files look for runs, and shorten them.
 
 mod exhaustive;
 mod harm;
 mod outcome;
 mod partial;
+mod refusals;
 mod shorten;
 mod shortest;
 mod sightings;
@@ -15,7 +17,6 @@ use std::ops::ControlFlow;
 
 use stateright::{Expectation, Property};
 
-use crate::names::{assert_unambiguous, is_built_in};
 use crate::{REFINES, RaftModel, State, deprecated};
 pub use harm::SearchForHarm;
 use outcome::Findings;
@@ -35,6 +36,7 @@ const MOST_STATES: usize = 1_000_000;
 #[derive(Clone, Copy)]
 pub struct Search<'a> {
     /// The search ends when this property or witness is decided, or else when any property fails.
+    /// Give the [`Report`](crate::results::Report) the same name, or a missing witness fails nothing.
     pub wanted: Option<&'a str>,
     /// Only walks use the seed.
     pub seed: u64,
@@ -100,8 +102,9 @@ impl Search<'_> {
     /// - If a condition panics.
     /// - If the model has an `Eventually` property, or one name for two conditions.
     /// - If the model lacks the wanted name, or a witness of your own that the scenario lists.
+    /// - If the first state is outside the bounds.
     pub fn run(&self, model: &RaftModel) -> Outcome {
-        self.assert_can_judge(model);
+        refusals::assert_can_judge(model, self.wanted);
 
         if self.is_stopped(Stage::First, 0) {
             return Findings::default().judge(model);
@@ -118,29 +121,6 @@ impl Search<'_> {
             return self.add_harm(model, outcome);
         }
         outcome
-    }
-
-    /// Refuses each question to which the search would answer with a false pass.
-    fn assert_can_judge(&self, model: &RaftModel) {
-        assert_unambiguous(&model.properties);
-
-        for Property { expectation, name, .. } in &model.properties {
-            assert!(
-                *expectation != Expectation::Eventually,
-                "{name} is an `Eventually` property, but this search checks no progress. Use \
-                 `Always`, or `Sometimes` for a witness."
-            );
-        }
-
-        // A program may remove the built-in witnesses, to save time.
-        let listed = model.cfg.witnesses.iter().copied().filter(|name| !is_built_in(name));
-        for name in listed.chain(self.wanted) {
-            assert!(
-                model.properties.iter().any(|it| it.name == name),
-                "The model has no property or witness {name}. Correct the name, add it to the \
-                 model, or ask `model_for` for it."
-            );
-        }
     }
 
     fn visit_all(&self, model: &RaftModel) -> Outcome {

@@ -1,0 +1,46 @@
+//! Objects to the questions that a search would answer with a false pass.
+
+use std::io::{Write, stderr};
+
+use stateright::{Expectation, Model, Property};
+
+use crate::RaftModel;
+use crate::names::{assert_unambiguous, is_built_in};
+use crate::origin::keeps_scenario;
+
+pub(super) fn assert_can_judge(model: &RaftModel, wanted: Option<&str>) {
+    assert_unambiguous(&model.properties);
+
+    for Property { expectation, name, .. } in &model.properties {
+        assert!(
+            *expectation != Expectation::Eventually,
+            "{name} is an `Eventually` property, but this search checks no progress. Use `Always`, \
+             or `Sometimes` for a witness."
+        );
+    }
+
+    // A program may remove the built-in witnesses, to save time.
+    let listed = model.cfg.witnesses.iter().copied().filter(|name| !is_built_in(name));
+    for name in listed.chain(wanted) {
+        assert!(
+            model.properties.iter().any(|it| it.name == name),
+            "The model has no property or witness {name}. Correct the name, add it to the model, \
+             or ask `model_for` for it."
+        );
+    }
+
+    assert!(
+        Model::within_boundary(model, &model.init_states()[0]),
+        "The first state of `{}` is outside the bounds, so no state would be checked. Widen the bounds.",
+        model.cfg.name
+    );
+
+    // No refusal, because release 11 accepts this, and a narrower bound does no harm.
+    if !keeps_scenario(model) {
+        let _ = writeln!(
+            stderr(),
+            "Warning: the servers ignore your change of `model.cfg.scenario`, so the search may cover \
+             less than its report says. Change the scenario before you build the model."
+        );
+    }
+}
