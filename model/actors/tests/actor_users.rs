@@ -157,7 +157,7 @@ fn a_changed_model_has_all_states_of_staterights_plain_search() {
 /// The tests of the recorded counts rely on this one.
 #[test]
 fn the_projects_own_conditions_keep_the_symmetry() {
-    const ADVICE: &str = "add a new claim or witness to SYMMETRIC, if it treats all servers alike";
+    const ADVICE: &str = "add a new claim or witness to SYMMETRIC, if it meets the rule there";
     let has_users_record = PROPERTIES.iter().any(|it| !it.is_claimed());
 
     for scenario in Scenario::all().filter(|it| !it.is_sampled()) {
@@ -203,11 +203,17 @@ fn a_name_that_the_model_lacks_is_refused() {
 
 #[test]
 fn a_report_fails_for_a_wanted_name_that_no_search_had() {
-    let outcomes = [search(&model(named("wipe"), Bug::None))];
+    for (bug, name, passes) in [
+        (Bug::None, OWN, false),
+        (Bug::None, "LostVoterAsked", true),
+        (Bug::None, REFINES, true),
+        // This bug does no harm in `wipe`, but any bug leaves out the monitor.
+        (Bug::LongLease, REFINES, false),
+        (Bug::LongLease, "ElectionSafety", true),
+    ] {
+        let outcomes = [search(&model(named("wipe"), bug))];
 
-    for (name, passes) in [(OWN, false), ("LostVoterAsked", true)] {
-        let report =
-            Report { outcomes: &outcomes, bug: Bug::None, wanted: Some(name), seed: DEFAULT_SEED };
+        let report = Report { outcomes: &outcomes, bug, wanted: Some(name), seed: DEFAULT_SEED };
         assert_eq!(report.has_passed(), passes, "{report}");
     }
 }

@@ -132,7 +132,9 @@ impl Request {
     }
 
     fn add_name(&mut self, word: &str) -> Result<(), String> {
-        let alias = ALIASES.iter().find(|(alias, _)| *alias == word);
+        // A user's property may have the name of an alias, because `--help` lists none.
+        let is_property = properties().contains(&word);
+        let alias = ALIASES.iter().find(|(alias, _)| *alias == word && !is_property);
         let name = alias.map_or(word, |(_, name)| name);
 
         let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == name);

@@ -44,7 +44,7 @@ pub(super) struct Quorum {
 /// The sentences on this property or witness, and on the rules that the run breaks.
 ///
 /// It says almost nothing, unless the run comes from a model [`with_monitor`](crate::with_monitor).
-/// The path of a [`Run`](super::Run) does.
+/// The path of a [`Run`](super::Run) comes from such a model.
 pub fn story(property: &str, run: &Steps) -> String {
     let Words { text, .. } = words(property, run);
     match broken_rules(run) {
