@@ -4,11 +4,18 @@ use std::ptr::fn_addr_eq;
 
 use stateright::Property;
 
-use crate::{Invariant, PROPERTIES, RaftModel, witnesses};
+use crate::{PROPERTIES, RaftModel, witnesses};
 
 /// Whether the source of this crate has a property or a witness of this name.
 pub(crate) fn is_built_in(name: &str) -> bool {
-    Invariant::named(name).is_some() || witnesses::of(PROPERTIES).any(|(it, _)| *it == name)
+    built_in(name).is_some()
+}
+
+/// This crate's own copy of that name.
+pub(crate) fn built_in(name: &str) -> Option<&'static str> {
+    let properties = PROPERTIES.iter().map(|it| it.name);
+    let witnesses = witnesses::of(PROPERTIES).map(|(it, _)| *it);
+    properties.chain(witnesses).find(|it| *it == name)
 }
 
 /// Two functions with one address do the same, so a yes is always right.

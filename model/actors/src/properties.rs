@@ -173,8 +173,11 @@ pub(crate) fn losable_commit(state: &State) -> Option<(&Server, EntryId)> {
 
     let mut lacking = servers_of(state).filter(|s| !s.disk.log.covers(newest));
     let winner = lacking.find(|candidate| {
-        let voters = voters_after_blackout(state, candidate);
-        candidate.disk.log.configuration().is_quorum(|id| voters.has(id))
+        let quorums = &candidate.disk_quorums;
+
+        // A new server knows no voters, and never campaigns. A rule such as "all voters" would elect it.
+        !quorums.members.voters.is_empty()
+            && quorums.elects(voters_after_blackout(state, candidate))
     })?;
     Some((winner, newest))
 }

@@ -1,5 +1,7 @@
 //! Sets of servers, and which of them are quorums under the protocol's rules.
 
+use std::sync::Arc;
+
 use quorate_spec::{Configuration, NodeId, Rules};
 
 /// A set of the five servers, with one bit for each.
@@ -74,6 +76,13 @@ impl Quorums {
             quorums.commit |= u32::from(rules.is_commit_quorum(members, &has)) << bits;
         }
         quorums
+    }
+
+    /// Asks the rules again if the members have changed.
+    pub(crate) fn update(self: &mut Arc<Self>, rules: &impl Rules, members: &Configuration) {
+        if *members != self.members {
+            *self = Arc::new(Quorums::new(rules, members));
+        }
     }
 
     pub(crate) fn elects(&self, group: Group) -> bool {

@@ -2,6 +2,8 @@
 //!
 //! `.ci/actor-recipe` tests the records that a user adds to `PROPERTIES`.
 
+use std::cell::RefCell;
+use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 
@@ -11,7 +13,7 @@ use quorate_actors::{
     Action, Bug, PROPERTIES, REFINES, RaftModel, Scenario, Setup, State, model, model_for,
     model_of, uses_symmetry, with_monitor,
 };
-use quorate_spec::{NodeId, Protocol, Refusal, Rules, Sound};
+use quorate_spec::{Configuration, NodeId, Protocol, Refusal, Rules, Sound};
 use stateright::Expectation::{self, Always, Eventually, Sometimes};
 use stateright::actor::Network;
 use stateright::{Checker, Model, Property};
@@ -188,16 +190,57 @@ fn a_property_about_progress_is_refused() {
 }
 
 #[test]
-fn a_name_that_the_model_lacks_is_refused() {
+fn an_unknown_name_is_refused() {
     let listing = Scenario { witnesses: &[OWN], ..named("wipe") };
 
-    for (model, wanted, name) in [
-        (model(named("wipe"), Bug::None), Some(OWN), OWN),
-        (model(named("wipe"), Bug::ForgetsVote), Some(REFINES), REFINES),
-        (model(listing, Bug::None), None, OWN),
+    for (scenario, wanted) in [(named("wipe"), Some(OWN)), (listing, None)] {
+        let why = refusal(&model(scenario, Bug::None), wanted);
+        assert!(why.contains(&format!("no property or witness {OWN}.")), "{why}");
+    }
+}
+
+#[test]
+fn a_built_in_name_that_the_model_leaves_out_is_unchecked_and_fails_its_report() {
+    let walk = Scenario { steps: 100, witnesses: &[], ..named("race3") };
+
+    let mut emptied = model(named("wipe"), Bug::None);
+    emptied.properties.clear();
+
+    for (model, name) in [
+        (model(named("wipe"), Bug::AnswersForTheLost), REFINES),
+        (model(walk, Bug::LongLease), REFINES),
+        (emptied.clone(), "ElectionSafety"),
+        (emptied, "LostVoterAsked"),
     ] {
-        let why = refusal(&model, wanted);
-        assert!(why.contains(&format!("no property or witness {name}.")), "{why}");
+        let wanted = Some(name);
+        let outcomes = [Search { wanted, ..Search::default() }.run(&model)];
+        assert!(outcomes[0].says(name, Verdict::Unchecked), "{name}");
+
+        let report = Report { outcomes: &outcomes, bug: Bug::None, wanted, seed: DEFAULT_SEED };
+        assert!(!report.has_passed());
+        assert!(report.verdict().contains(&format!("No search has checked {name}.")), "{report}");
+    }
+}
+
+#[test]
+fn a_search_without_a_thread_has_the_result_of_one_thread() {
+    let conditions: [Condition; 2] = [|_, _| false, |_, _| true];
+
+    for condition in conditions {
+        let model = with_own("wipe", Always, condition);
+        let [none, one] = [0, 1].map(|threads| Search { threads, ..Search::default() }.run(&model));
+
+        assert_eq!(report(none, Bug::None), report(one, Bug::None));
+    }
+}
+
+#[test]
+fn a_report_without_an_outcome_fails() {
+    for wanted in [None, Some("ElectionSafety")] {
+        let report = Report { outcomes: &[], bug: Bug::None, wanted, seed: DEFAULT_SEED };
+
+        assert!(!report.has_passed());
+        assert!(report.verdict().starts_with("Failed: Nothing was searched"), "{report}");
     }
 }
 
@@ -300,7 +343,132 @@ fn a_witness_that_no_state_shows_fails_only_a_scenario_that_lists_it() {
     assert!(text.ends_with(&format!("never reaches its witness {OWN}.")), "{text}");
 }
 
+// ---- Quorums that are no majorities ----
+
+/// Any one voter commits. An election needs the votes of all voters but `absent`.
+#[derive(Clone)]
+struct OneCommits {
+    absent: usize,
+}
+
+impl Rules for OneCommits {
+    fn is_election_quorum(&self, members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool {
+        members.voters.iter().filter(|id| !has(**id)).count() <= self.absent
+    }
+
+    fn is_commit_quorum(&self, members: &Configuration, has: &dyn Fn(NodeId) -> bool) -> bool {
+        members.voters.iter().any(|id| has(*id))
+    }
+}
+
+fn with_quorums(scenario: Scenario, rules: OneCommits) -> RaftModel {
+    let scenario = Scenario { crashes: Some(0), is_monitored: false, witnesses: &[], ..scenario };
+    model_of(scenario, Protocol { rules, params: scenario.params })
+}
+
+#[test]
+fn a_commit_on_one_disk_survives_if_an_election_needs_every_voter() {
+    // The fourth server knows no voters, so these rules take any group for its quorum.
+    let with_newcomer = Scenario { servers: named("swap").servers, ..named("wipe") };
+
+    for scenario in [named("wipe"), with_newcomer] {
+        let model = with_quorums(scenario, OneCommits { absent: 0 });
+        let outcome = search(&model.property(Sometimes, OWN, |_, state| {
+            state.actor_states.iter().any(|server| server.view.commit_index.0 > 0)
+        }));
+
+        let is_safe = outcome.is_complete() && outcome.says(OWN, Verdict::Seen);
+        assert!(is_safe, "{}", report(outcome, Bug::None));
+    }
+}
+
+#[test]
+fn a_commit_that_could_be_lost_names_an_election_quorum_of_the_rules() {
+    for (absent, electors) in [(1, 2), (2, 1)] {
+        let model = with_quorums(named("wipe"), OneCommits { absent });
+        let outcome = Search { wanted: Some("CommitSurvives"), ..Search::default() }.run(&model);
+        let story = outcome.run.expect("the commit could be lost").story;
+
+        let (_, rest) = story.split_once("If all crashed now, {").expect(&story);
+        let (named, _) = rest.split_once("} could elect").expect(&story);
+        assert_eq!(named.split(", ").count(), electors, "{story}");
+    }
+}
+
+// ---- Walks ----
+
+fn short_walk() -> Scenario {
+    Scenario { steps: 20_000, witnesses: &[], ..named("walk3") }
+}
+
+#[test]
+fn a_walk_takes_snapshots_and_hands_over_only_if_its_model_does() {
+    let compacts: Condition =
+        |_, state| state.actor_states.iter().any(|s| s.node.log().base().index.0 > 0);
+    let hands_over: Condition = |_, state| {
+        let mut leaders = state.actor_states.iter().filter_map(|s| s.node.leadership());
+        leaders.any(|it| it.transfer.is_some())
+    };
+
+    for (without, event) in [
+        (Scenario { has_snapshots: false, ..short_walk() }, compacts),
+        (Scenario { has_transfers: false, ..short_walk() }, hands_over),
+    ] {
+        for (scenario, verdict) in [(short_walk(), Verdict::Seen), (without, Verdict::NotSeen)] {
+            let outcome = search(&model(scenario, Bug::None).property(Sometimes, OWN, event));
+            assert!(outcome.says(OWN, verdict), "{verdict:?}");
+        }
+    }
+}
+
+#[test]
+fn each_state_of_a_walk_follows_from_an_earlier_one_by_an_action_of_its_model() {
+    thread_local!(static REACHABLE: RefCell<HashSet<State>> = RefCell::default());
+
+    let is_reachable: Condition = |model, state| {
+        REACHABLE.with_borrow_mut(|reachable| {
+            assert!(reachable.contains(state), "the walk has left its model");
+            reachable.extend(model.next_states(state));
+        });
+        true
+    };
+
+    let walk = Scenario { steps: 1_000, ..short_walk() };
+    for scenario in [
+        Scenario { is_lossy: false, ..walk },
+        Scenario { may_campaign: named("late").may_campaign, ..walk },
+        Scenario { loses_disks: true, ..walk },
+    ] {
+        let mut model = model(scenario, Bug::None);
+        model.properties = vec![Property::always(OWN, is_reachable)];
+        REACHABLE.set(model.init_states().into_iter().collect());
+
+        assert!(search(&model).is_complete());
+    }
+}
+
+#[test]
+fn the_report_of_a_walk_names_only_what_that_walk_has() {
+    for (has_snapshots, has_slow_disks) in [(true, false), (false, true)] {
+        let scenario = Scenario { steps: 10, has_snapshots, has_slow_disks, ..short_walk() };
+        let text = report(search(&model(scenario, Bug::None)), Bug::None);
+
+        assert_eq!(text.contains("snapshots"), has_snapshots, "{text}");
+        assert_eq!(text.contains("slow disks"), has_slow_disks, "{text}");
+    }
+}
+
 // ---- The report ----
+
+#[test]
+fn only_the_program_says_that_it_has_checked_the_production_code() {
+    let text = report(search(&favouring(7)), Bug::None);
+    assert!(text.contains("Passed: ") && !text.contains("production"), "{text}");
+
+    let output = Command::new(env!("CARGO_BIN_EXE_quorate-actors")).arg("wipe").output();
+    let heading = "Model check of Raft's safety properties, on Quorate's production protocol code:";
+    assert!(output.expect("the program starts").stdout.starts_with(heading.as_bytes()));
+}
 
 #[test]
 fn a_pass_names_the_property_and_has_all_bounds() {

@@ -95,7 +95,7 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
         return writeln!(stdout(), "{json:#}");
     }
 
-    let mut paragraphs = vec![report.findings()];
+    let mut paragraphs = vec![findings(report)];
     if request.is_whole_deep_check() && report.run().is_none() {
         paragraphs.push(deep::limits());
     }
@@ -105,6 +105,13 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
     paragraphs.extend(note_on_symmetry(report, request).map(str::to_owned));
     paragraphs.push(report.verdict());
     writeln!(stdout(), "{}", paragraphs.join("\n\n"))
+}
+
+/// A report cannot know which code was checked, so the program adds that to the heading.
+fn findings(report: &Report) -> String {
+    let subject = "Raft's safety properties";
+    let with_code = format!("{subject}, on Quorate's production protocol code");
+    report.findings().replacen(subject, &with_code, 1)
 }
 
 /// Says how the searches have counted their states. The usual way is only worth a line under `-v`.

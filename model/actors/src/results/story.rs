@@ -332,7 +332,7 @@ pub(crate) fn commit_survives(run: &Steps) -> Option<Words> {
     let lacking = Group::of(servers_of(state).filter(|it| !it.disk.log.covers(entry)).map(id));
     let members = winner.disk.log.configuration();
     let electors = voters_after_blackout(state, winner);
-    let electors = smallest(electors, &|group| members.is_quorum(|id| group.has(id)));
+    let electors = smallest(electors, &|group| winner.disk_quorums.elects(group));
 
     let mut text = commit_of(run, entry)?;
     text += &match Vec::from_iter(lacking.ids())[..] {

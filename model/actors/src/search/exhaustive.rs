@@ -38,8 +38,11 @@ impl Search<'_> {
     /// Where several threads stop depends on their timing, and so does whether they meet a run or a
     /// panic first. One thread repeats itself exactly.
     fn as_with_one_thread(&self, model: &RaftModel) -> (Findings, Option<LongRun>) {
-        let first = self.depth_first(model, self.threads, Stage::First);
-        if self.threads <= 1 || matches!(first, Ok((_, None))) {
+        // Without a thread, Stateright would end at once, as if it had judged every state.
+        let threads = self.threads.max(1);
+
+        let first = self.depth_first(model, threads, Stage::First);
+        if threads == 1 || matches!(first, Ok((_, None))) {
             return or_panic(first);
         }
 

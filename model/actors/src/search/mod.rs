@@ -17,6 +17,7 @@ use std::ops::ControlFlow;
 
 use stateright::{Expectation, Property};
 
+use crate::names::built_in;
 use crate::{REFINES, RaftModel, State, deprecated};
 pub use harm::SearchForHarm;
 use outcome::Findings;
@@ -36,11 +37,13 @@ const MOST_STATES: usize = 1_000_000;
 #[derive(Clone, Copy)]
 pub struct Search<'a> {
     /// The search ends when this property or witness is decided, or else when any property fails.
-    /// Give the [`Report`](crate::results::Report) the same name, or a missing witness fails nothing.
+    ///
+    /// A search that ends at a witness is incomplete, and does not pass. To demand a witness of a
+    /// complete search, name it only in the [`Report`](crate::results::Report).
     pub wanted: Option<&'a str>,
     /// Only walks use the seed.
     pub seed: u64,
-    /// The number of Stateright's threads. It changes no outcome.
+    /// The number of Stateright's threads. It changes no outcome, and 0 counts as 1.
     pub threads: usize,
     /// After a failure: how far to look for the shortest run, and for the harm of a rejected step.
     pub most_states: usize,
@@ -101,11 +104,24 @@ impl Search<'_> {
     /// # Panics
     /// - If a condition panics.
     /// - If the model has an `Eventually` property, or one name for two conditions.
-    /// - If the model lacks the wanted name, or a witness of your own that the scenario lists.
+    /// - If the model lacks a name of your own that the search wants or the scenario lists. A wanted
+    ///   built-in name that the model lacks is [`Verdict::Unchecked`].
     /// - If the first state is outside the bounds.
     pub fn run(&self, model: &RaftModel) -> Outcome {
         refusals::assert_can_judge(model, self.wanted);
 
+        let mut outcome = self.outcome(model);
+
+        // Each built-in property has a verdict already, but a witness only if the model has it.
+        if let Some(name) = self.wanted.and_then(built_in)
+            && outcome.verdicts.iter().all(|(it, _)| *it != name)
+        {
+            outcome.verdicts.push((name, Verdict::Unchecked));
+        }
+        outcome
+    }
+
+    fn outcome(&self, model: &RaftModel) -> Outcome {
         if self.is_stopped(Stage::First, 0) {
             return Findings::default().judge(model);
         }

@@ -19,13 +19,12 @@ pub(super) fn assert_can_judge(model: &RaftModel, wanted: Option<&str>) {
         );
     }
 
-    // A program may remove the built-in witnesses, to save time.
-    let listed = model.cfg.witnesses.iter().copied().filter(|name| !is_built_in(name));
-    for name in listed.chain(wanted) {
+    // A model may leave out built-in conditions, as a planted bug leaves out Refines.
+    let asked = model.cfg.witnesses.iter().copied().chain(wanted);
+    for name in asked.filter(|name| !is_built_in(name)) {
         assert!(
             model.properties.iter().any(|it| it.name == name),
-            "The model has no property or witness {name}. Correct the name, add it to the model, \
-             or ask `model_for` for it."
+            "The model has no property or witness {name}. Correct the name, or add it to the model."
         );
     }
 

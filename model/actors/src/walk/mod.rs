@@ -12,7 +12,7 @@ use std::rc::Rc;
 use quorate_spec::{NodeId, RoleName};
 use stateright::Model;
 use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
-use stateright::actor::Envelope;
+use stateright::actor::{Envelope, LossyNetwork};
 
 use crate::actor::{actor_id, node_id};
 use crate::{Action, Group, Msg, RaftModel, Server, State, Timer, servers_of};
@@ -37,7 +37,7 @@ const MOVES: [(Move, usize, usize); 16] = [
     (|walker, _, _| walker.deliver_any(), 10, 3),
     (|walker, _, _| walker.drop_any(), 4, 2),
     (|walker, _, _| walker.fire_anywhere(Timer::Sync), 4, 4),
-    (|walker, _, _| walker.fire_anywhere(Timer::Crash), 6, 2),
+    (|walker, _, _| walker.fire_anywhere(walker.model.cfg.crash_timer()), 6, 2),
     (|walker, _, _| walker.fire_anywhere(Timer::Snapshot), 10, 1),
     (|walker, id, peer| walker.fire(id, Timer::GiveUp(peer)), 12, 3),
     (|walker, id, _| walker.fire(id, Timer::Write), 16, 2),
@@ -232,7 +232,7 @@ impl Walker<'_> {
 
     /// Takes this server's action, if the model allows it.
     fn take(&mut self, id: NodeId, action: Action) -> bool {
-        if self.sample.run.is_some() {
+        if self.sample.run.is_some() || !self.is_offered(&action) {
             return false;
         }
         let Some(state) = self.model.next_state(&self.here.state, action.clone()) else {
@@ -252,6 +252,19 @@ impl Walker<'_> {
             self.starts.visit(situation, &self.here);
         }
         true
+    }
+
+    /// Stateright's `next_state` also takes actions that the model lacks. Asking the model for all
+    /// its actions would cost more than the step.
+    fn is_offered(&self, action: &Action) -> bool {
+        match action {
+            Timeout(id, timer) => {
+                self.here.state.timers_set[usize::from(*id)].iter().any(|it| it == timer)
+            }
+            Drop(_) => self.model.lossy_network == LossyNetwork::Yes,
+            // A walk delivers only messages that are in flight.
+            _ => true,
+        }
     }
 
     fn any_message(&mut self, fits: impl Fn(&Envelope<&Msg>) -> bool) -> Option<Envelope<Msg>> {
