@@ -16,7 +16,8 @@ jobs:
       fail-fast: false
       matrix:
         # `everything` is every slice of `check --all`, with the mutants. `checker` has the searches that the gate skips.
-        stage: [everything, checker, reductions, mutation, actor-scenarios, actor-mutants, actor-deep, lean, campaign]
+        stage:
+          [everything, checker, reductions, mutation, actor-scenarios, actor-families, actor-mutants, actor-deep, actor-recipe, outside, lean, campaign]
     runs-on: ubuntu-24.04
     # More than the budgets that `.ci/long` gives any of these stages and its build.
     timeout-minutes: 200
@@ -30,6 +31,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # In `outside`, Cargo fetches from this clone, which must not be shallow.
+          fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

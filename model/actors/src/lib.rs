@@ -38,7 +38,7 @@ use stateright::Property;
 use stateright::actor::{ActorModel, ActorModelAction, ActorModelState, LossyNetwork, Network};
 
 pub use actor::{Event, Msg, RaftActor, Timer};
-pub use bounds::Scenario;
+pub use bounds::{Scenario, is_within_bounds};
 pub use bugs::{BUGS, Bug};
 pub use cache::Shared;
 #[allow(deprecated)]
@@ -46,7 +46,7 @@ pub use deprecated::STAKES;
 use origin::Origin;
 pub use properties::{Invariant, PROPERTIES, REFINES};
 pub use quorums::Group;
-pub use scenarios::{DEEP, LARGE, SCENARIOS, SMALL, WALKS};
+pub use scenarios::{DEEP, LARGE, SCENARIOS, SMALL, WALKS, every_change, families};
 use search::Sightings;
 pub use server::Server;
 pub use symmetry::{symmetry, uses_symmetry};
@@ -170,11 +170,6 @@ fn without_monitor(model: &RaftModel) -> RaftModel {
 /// The names of the nine properties that the project claims.
 pub fn property_names() -> impl Iterator<Item = &'static str> {
     PROPERTIES.iter().filter(|it| it.is_claimed()).map(|it| it.name)
-}
-
-fn is_within_bounds(setup: &Setup, state: &State) -> bool {
-    let messages = state.network.iter_deliverable().map(|envelope| envelope.msg);
-    setup.contains(servers_of(state), messages, state.network.len())
 }
 
 fn servers_of(state: &State) -> impl Iterator<Item = &Server> + Clone {

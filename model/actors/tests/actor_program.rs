@@ -191,6 +191,18 @@ fn the_counterexample_of_a_walk_opens_like_any_other() {
 }
 
 #[test]
+fn the_counterexample_of_a_family_opens_with_its_printed_command() {
+    let (text, _) = printed(&run("every-change NoJointConsensus"));
+    let (_, command) = text.split_once("-- explore ").expect(&text);
+    let (arguments, _) = command.split_once(" Failed: ").expect(&text);
+
+    let explorer = Explorer::open(arguments);
+    let (story, _) = explorer.said.split_once(" This run violates").expect("a run");
+    assert!(text.contains(story) && explorer.picture().contains(story), "{story}: {text}");
+    assert_eq!(explorer.steps, Explorer::open("every-change NoJointConsensus").steps);
+}
+
+#[test]
 fn without_a_bug_the_sound_model_opens() {
     for arguments in ["", "shrink"] {
         let explorer = Explorer::open(arguments);
@@ -234,6 +246,8 @@ fn wrong_arguments_are_named() {
     for (arguments, reason) in [
         ("shrunk", "\"shrunk\" is not a scenario"),
         ("shrunk", "Did you mean shrink?"),
+        ("every-changes", "Did you mean every-change?"),
+        ("change-crashes", "Did you mean change-crash?"),
         ("longlease", "Did you mean LongLease?"),
         ("ELECTIONSAFETY", "Did you mean ElectionSafety?"),
         ("TruncationKeepsConfiguration", "quorate-model"),

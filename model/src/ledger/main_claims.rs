@@ -50,7 +50,7 @@ pub(super) fn section(results: &ResultFile) -> String {
 
 A *claim* is a property that must always hold. There are three kinds of evidence:
 
-- The [actor model](model/actors/README.md) runs the protocol's code in Stateright, and visits every state of a few small *scenarios*.
+- The [actor model](model/actors/README.md) runs the protocol's code in Stateright, and visits every state of small *scenarios*.
   With [Refines](model/actors/README.md#refines), it compares each of their steps with the proof. That trusts the monitor, and proves nothing about the code beyond the bounds.
 - The checker runs the same protocol code. It searches {slices} small clusters with fixed bounds, the *slices*, which have {millions} million states.
   It catches all {mutants} mutants, each in a check chosen for it. A *mutant* is the protocol with one rule broken on purpose.
@@ -61,6 +61,10 @@ A *claim* is a property that must always hold. There are three kinds of evidence
 
 The *widest bounds* below come from different searches. For example, one search may have five servers, and another three terms, although none has both.
 The searches also have further limits: see [the scenarios](model/actors/README.md#the-scenarios) and [the words of the slices](#assumptions).
+
+The figures below leave out the actor model's [families](model/actors/README.md#every-change-of-voters-within-bounds), which pass too. They search every change of voters among up to five servers within one term, with one message in flight besides the notices of removal.
+That tests quorum intersection, but a family with one term is no evidence for election safety. A second term meets the changes among up to four servers, and those among five only in a large family that `every-change` leaves out.
+Two campaigns at once, leases, a crash and a second change each meet at most three servers, in separate families.
 "
     );
 

@@ -252,6 +252,24 @@ fn symmetry_loses_no_class_of_states_with_lost_disks_handovers_or_new_servers() 
 }
 
 #[test]
+fn symmetry_loses_no_class_of_states_in_generated_scenarios() {
+    // The servers that swap names join, stay, are removed, or become learners.
+    for name in [
+        "change-plain-0-to-123",
+        "change-plain-0123-to-123",
+        "change-plain-01234-to-1",
+        "change-rivals-012-to-0",
+        "change-handover-0-to-12",
+        "change-crash-012-to-0-demote",
+    ] {
+        assert_loses_no_class_of_states(named(name));
+    }
+
+    // n1 and n2 begin alike, but a request may name just one of them.
+    assert_eq!(compare_with_plain_search(named("change-twice-0-of-012")), 0);
+}
+
+#[test]
 #[ignore = "slow: .ci/long actor-scenarios"]
 fn symmetry_loses_no_class_of_states_in_larger_scenarios() {
     for name in ["blackout", "command", "lease", "third", "remove", "twice", "five", "replace"] {

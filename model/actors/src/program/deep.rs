@@ -29,6 +29,9 @@ pub(crate) fn limits() -> String {
 
 /// The count of a search with exactly these bounds. Only the progress line reads it.
 pub(crate) fn recorded_states(scenario: &Scenario) -> Option<NonZeroUsize> {
+    // A check of families asks for hundreds of scenarios, and reading the record takes time.
+    DEEP.iter().find(|it| it.name == scenario.name)?;
+
     let record: Value = serde_json::from_str(include_str!("../../../actors-deep.json")).ok()?;
     let bounds = scenario.to_string();
 

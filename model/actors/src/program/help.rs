@@ -1,7 +1,9 @@
 //! The text of `--help`, and the advice for a word that the program does not know.
 
 use quorate_actors::results::wrapped;
-use quorate_actors::{BUGS, Bug, DEEP, LARGE, SCENARIOS, Scenario, WALKS, model};
+use quorate_actors::{
+    BUGS, Bug, DEEP, LARGE, SCENARIOS, Scenario, WALKS, every_change, families, model,
+};
 
 const USAGE: &str = "\
 Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
@@ -15,6 +17,9 @@ For the property Refines, a monitor compares each step with the proof. Another
 PROPERTY turns the monitor off. So does a BUG, unless you name Refines.
 `explore` serves the run in Stateright's Explorer, if the search finds one.
 Without a BUG and a run, it serves a scenario from its start.
+
+A family can stand for a SCENARIO. It has each change of voters within its
+bounds, and -v lists its scenarios. every-change is all but the large families.
 
   --deep                searches default scenarios with two messages in flight
   --terms N             the last term
@@ -35,6 +40,9 @@ Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
 const OTHER_CLUSTERS: &str = "\
 For other clusters, use the larger checker. For example:
 cargo run --release -p quorate-model -- check --voters 4 --terms 1";
+
+/// The name for all families but the large ones.
+pub(crate) const EVERY_CHANGE: &str = "every-change";
 
 const OPTIONS: [&str; 14] = [
     "explore",
@@ -67,12 +75,17 @@ pub(crate) fn help() -> String {
     let listed = [&SCENARIOS[..], &WALKS, &LARGE].concat();
     let further = Vec::from_iter(Scenario::all().filter(|it| !listed.contains(it)));
 
+    let (small, large): (Vec<_>, Vec<_>) =
+        families().partition(|(_, scenarios)| every_change().any(|it| it == scenarios[0]));
+
     let lists = [
         format!("Default scenarios: {}", names(&SCENARIOS)),
         format!("Default random walks: {}", names(&WALKS)),
         format!("Scenarios of --deep: {}", names(DEEP)),
         format!("Further scenarios: {}", names(&further)),
         format!("Large scenarios: {}", names(&LARGE)),
+        format!("Families of {EVERY_CHANGE}: {}", family_names(&small)),
+        format!("Large families: {}", family_names(&large)),
         format!("Bugs: {}", bugs().join(" ")),
         format!("Properties and witnesses: {}", properties().join(" ")),
     ];
@@ -91,6 +104,12 @@ pub(crate) fn unknown(word: &str) -> String {
     // Flags of the larger checker, such as --commands, look like the names of scenarios.
     if !word.starts_with('-') {
         known.extend(Scenario::all().map(|it| it.name.to_owned()));
+        known.push(EVERY_CHANGE.to_owned());
+
+        for (family, scenarios) in families() {
+            known.push(family.to_owned());
+            known.extend(scenarios.iter().map(|it| it.name.to_owned()));
+        }
     }
 
     // The dashes of an option make it no more like another.
@@ -121,6 +140,10 @@ fn bugs() -> Vec<String> {
 
 fn names(scenarios: &[Scenario]) -> String {
     Vec::from_iter(scenarios.iter().map(|it| it.name)).join(" ")
+}
+
+fn family_names(families: &[(&str, &[Scenario])]) -> String {
+    Vec::from_iter(families.iter().map(|(name, _)| *name)).join(" ")
 }
 
 /// How many letters must be changed, added or removed. Upper and lower case are the same.

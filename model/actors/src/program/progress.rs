@@ -49,7 +49,8 @@ impl Progress {
             format!("{verb} {} ({place}): {done}, {} s", job.scenario.name, elapsed.as_secs());
 
         if self.is_terminal {
-            write(&format!("{line:79}\r"));
+            // The return could not erase a line that has wrapped.
+            write(&format!("{line:79.79}\r"));
             self.next_line = elapsed + Duration::from_millis(200);
         } else {
             write(&format!("{line}\n"));

@@ -5,10 +5,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_actors::results::{DEFAULT_SEED, grouped};
-use quorate_actors::{BUGS, Bug, DEEP, REFINES, RaftModel, SCENARIOS, Scenario, WALKS, model_for};
+use quorate_actors::{
+    BUGS, Bug, DEEP, REFINES, RaftModel, SCENARIOS, Scenario, WALKS, every_change, families,
+    model_for,
+};
 use quorate_spec::Term;
 
-use crate::help::{ALIASES, properties, unknown};
+use crate::help::{ALIASES, EVERY_CHANGE, properties, unknown};
 
 pub(crate) struct Request {
     /// The scenarios that the user has named.
@@ -140,10 +143,16 @@ impl Request {
         let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == name);
         let property = properties().into_iter().find(|property| *property == name);
 
-        match (Scenario::named(name), bug, property) {
-            // The states of a second search would count twice.
-            (Some(_), ..) if self.named.iter().any(|it| it.name == name) => {}
-            (Some(scenario), ..) => self.named.push(scenario),
+        // A user's property may be older than a family with its name.
+        let family = scenarios_of_family(name).filter(|_| !is_property);
+        let scenarios = Scenario::named(name).map(|it| vec![it]).or(family);
+
+        match (scenarios, bug, property) {
+            (Some(mut scenarios), ..) => {
+                // The states of a second search would count twice.
+                scenarios.retain(|it| !self.named.contains(it));
+                self.named.extend(scenarios);
+            }
             (_, Some(bug), _) if self.bug == Bug::None => self.bug = bug,
             (.., Some(_)) if self.property.is_none() => self.property = property,
             (None, None, None) => return Err(unknown(word)),
@@ -194,6 +203,14 @@ impl Request {
         }
         Ok(())
     }
+}
+
+/// The scenarios of this family, or of `every-change`.
+fn scenarios_of_family(name: &str) -> Option<Vec<Scenario>> {
+    if name == EVERY_CHANGE {
+        return Some(every_change().collect());
+    }
+    families().find(|(family, _)| *family == name).map(|(_, scenarios)| scenarios.to_vec())
 }
 
 impl Bounds {

@@ -15,7 +15,7 @@ pub(super) fn can_repeat(outcome: &Outcome) -> bool {
 }
 
 /// Whether a name and some flags give a scenario with the same runs.
-fn has_arguments(scenario: &Scenario) -> bool {
+pub(super) fn has_arguments(scenario: &Scenario) -> bool {
     let Some(usual) = Scenario::named(scenario.name) else { return false };
 
     let Scenario { max_term, in_flight, crashes, steps, witnesses, is_monitored, .. } = *scenario;

@@ -6,6 +6,7 @@ mod commands;
 mod deeds;
 mod diagram;
 mod facts;
+mod families;
 mod labels;
 mod news;
 pub mod page;

@@ -29,7 +29,7 @@ const EVENTS: [Bound; 4] = [
     },
     Bound {
         nouns: ["change of voters", "changes of voters"],
-        value: |it| u64::from(it.new_voters.is_some()),
+        value: |it| if it.new_voters.is_some() { it.most_requests().into() } else { 0 },
     },
 ];
 
@@ -110,6 +110,7 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
     let disks = places(|it| it.has_slow_disks);
     let snapshots = places(|it| it.has_snapshots);
     let clocks = places(|it| it.ticks > 0);
+    let notices = places(Scenario::has_room_for_notices);
     let limits = places(|it| !limits_of_behaviour(it).is_empty());
 
     let sentences = [
@@ -118,6 +119,7 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
         clocks.map(|places| {
             format!("Clocks run{places}, and stop early, which can limit the terms.")
         }),
+        notices.map(|places| format!("Notices of removal have extra room{places}.")),
         limits.map(|places| {
             format!("Further limits apply{places}, for example on campaigns or on lost messages.")
         }),

@@ -1,0 +1,169 @@
+//! A table with one row for each family, in place of its many scenarios.
+
+use quorate_spec::Term;
+
+use super::bounds::{changed_bounds, clocks};
+use super::commands::has_arguments;
+use super::text::{grouped, listed, wrapped};
+use super::{Outcome, Verdict};
+use crate::{Group, Scenario, families};
+
+const SUBJECT: &str = "A family has each change of voters among so many servers, old and new ones \
+together, up to their names. The voters that leave are all removed, or all become learners. ES and QI \
+count the scenarios that test ElectionSafety and QuorumIntersection: with 0, a family is no evidence \
+for that property.";
+
+/// [`additions`] names each difference from these bounds.
+const BOUNDS: &str = "Unless a row adds more, there is 1 request for a change, and n0 leads term 1. No \
+later leader sends entries. New servers have empty disks. There is 1 campaign at a time, and never more \
+than 1 pre-vote. No message is lost, and 1 is in flight, with extra room for notices of removal. There \
+are no crashes, commands, reads, snapshots, slow disks or clocks. A step that exceeds a bound is left out.";
+
+/// The searches of all scenarios of one family. A time limit may have ended some.
+pub(super) struct Row<'a> {
+    name: &'static str,
+    outcomes: Vec<&'a Outcome>,
+}
+
+/// The families that these outcomes cover whole, with the same bounds in each scenario.
+pub(super) fn rows(all: &[Outcome]) -> Vec<Row<'_>> {
+    families().filter_map(|(name, scenarios)| Row::of(name, scenarios, all)).collect()
+}
+
+/// The table, between two paragraphs that explain it. Only complete searches count.
+pub(super) fn table(rows: &[Row], has_commands: bool) -> Vec<String> {
+    let begun = Vec::from_iter(rows.iter().filter(|row| row.complete().next().is_some()));
+    if begun.is_empty() {
+        return Vec::new();
+    }
+
+    let mut sentences = vec![BOUNDS.to_owned()];
+    for row in begun.iter().filter(|row| row.bounds().ticks > 0) {
+        sentences.push(format!("In `{}`: {}", row.name, clocks(row.bounds())));
+    }
+    if has_commands {
+        sentences.push("-v prints all bounds.".to_owned());
+    }
+
+    vec![wrapped(SUBJECT, ""), lines(&begun).join("\n"), wrapped(&sentences.join(" "), "")]
+}
+
+fn lines(rows: &[&Row]) -> Vec<String> {
+    // A flag such as `--crashes 1` would otherwise add a line to each row.
+    let mut shared = additions(rows[0].bounds());
+    shared.retain(|it| rows.iter().all(|row| additions(row.bounds()).contains(it)));
+    if rows.len() == 1 {
+        shared.clear();
+    }
+
+    let heads = ["family", "servers", "terms", "scenarios", "ES", "QI", "states"];
+    let mut lines = vec![line(heads.map(str::to_owned), &["adds".to_owned()])];
+    for row in rows {
+        let mut own = additions(row.bounds());
+        own.retain(|it| !shared.contains(it));
+        lines.push(line(row.cells(), &own));
+    }
+
+    if !shared.is_empty() {
+        lines.push(wrapped(&format!("Each row also adds {}.", listed(&shared)), ""));
+    }
+    lines
+}
+
+impl<'a> Row<'a> {
+    fn of(name: &'static str, scenarios: &[Scenario], all: &'a [Outcome]) -> Option<Row<'a>> {
+        let mut outcomes = Vec::new();
+        for scenario in scenarios {
+            outcomes.push(all.iter().find(|it| it.scenario.name == scenario.name)?);
+        }
+
+        // Another crate may have changed any field, and the table has words only for the flags.
+        let flags = changed_bounds(&outcomes[0].scenario);
+        let is_alike = |it: &Scenario| has_arguments(it) && changed_bounds(it) == flags;
+
+        outcomes.iter().all(|it| is_alike(&it.scenario)).then_some(Row { name, outcomes })
+    }
+
+    pub(super) fn has(&self, outcome: &Outcome) -> bool {
+        self.outcomes.iter().any(|it| std::ptr::eq(*it, outcome))
+    }
+
+    /// The first scenario has a new server, so it also shows how such servers begin.
+    fn bounds(&self) -> &Scenario {
+        &self.outcomes[0].scenario
+    }
+
+    fn complete(&self) -> impl Iterator<Item = &'a Outcome> + Clone {
+        self.outcomes.iter().copied().filter(|it| it.is_complete())
+    }
+
+    fn cells(&self) -> [String; 7] {
+        let sizes = self.complete().map(|it| it.scenario.servers.ids().count());
+        let least = sizes.clone().min().unwrap_or(0);
+        let most = sizes.max().unwrap_or(0);
+
+        let searched = self.complete().count();
+        let all = self.outcomes.len();
+        let testing = |name| self.complete().filter(|it| it.says(name, Verdict::Holds)).count();
+
+        [
+            self.name.to_owned(),
+            if least == most { most.to_string() } else { format!("{least} to {most}") },
+            self.bounds().max_term.0.to_string(),
+            if searched == all { all.to_string() } else { format!("{searched}/{all}") },
+            testing("ElectionSafety").to_string(),
+            testing("QuorumIntersection").to_string(),
+            grouped(self.complete().map(|it| it.states).sum()),
+        ]
+    }
+}
+
+/// Each further addition gets a line of its own, in the last column.
+fn line(cells: [String; 7], additions: &[String]) -> String {
+    let [name, servers, terms, scenarios, elections, quorums, states] = cells;
+    let start = format!(
+        "{name:18} {servers:>7} {terms:>5} {scenarios:>9} {elections:>2} {quorums:>2} {states:>10} "
+    );
+
+    let separator = format!("\n{}", " ".repeat(start.len()));
+    format!("{start}{}", additions.join(&separator)).trim_end().to_owned()
+}
+
+/// How the bounds of this scenario differ from [`BOUNDS`].
+fn additions(scenario: &Scenario) -> Vec<String> {
+    let Scenario { max_term, max_candidates, last_sending_term, in_flight, .. } = *scenario;
+    let mut additions = Vec::new();
+
+    for (has_it, words) in [
+        (scenario.has_two_requests(), "any 2 requests"),
+        (max_term > Term(1) && scenario.may_campaign.is_some(), "only n0 campaigns"),
+        (max_candidates == Some(2), "2 campaigns at once"),
+        (max_term > Term(1) && last_sending_term == Some(Term(2)), "2nd leader's entries"),
+        (scenario.learners != Group::default(), "joining as learners"),
+        (scenario.has_transfers, "handovers"),
+        (scenario.ticks > 0, "leases and clocks"),
+        (scenario.has_snapshots, "snapshots"),
+        (scenario.has_slow_disks, "slow disks"),
+        (scenario.is_lossy, "lost messages"),
+    ] {
+        additions.extend(has_it.then(|| words.to_owned()));
+    }
+
+    for (bound, singular, plural) in [
+        (scenario.commands, "command", "commands"),
+        (scenario.reads, "read", "reads"),
+        (scenario.crashes, "crash", "crashes"),
+    ] {
+        match bound {
+            Some(0) => {}
+            Some(1) => additions.push(format!("1 {singular}")),
+            Some(most) => additions.push(format!("{most} {plural}")),
+            None => additions.push(format!("any {plural}")),
+        }
+    }
+
+    if in_flight > 1 {
+        additions.push(format!("{in_flight} messages in flight"));
+    }
+    additions
+}

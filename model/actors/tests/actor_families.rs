@@ -1,0 +1,327 @@
+//! The families have every change, and their features meet those changes. `actor_model.rs` searches them.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use quorate_actors::results::Report;
+use quorate_actors::search::{Outcome, Search, Verdict};
+use quorate_actors::{
+    Action, Bug, Group, Msg, PROPERTIES, Scenario, Server, State, Timer, every_change, families,
+    is_within_bounds, model, property_names,
+};
+use quorate_spec::{Body, Kind, RoleName, Term};
+use stateright::Model;
+use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
+use stateright::util::HashableHashSet;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn named(name: &str) -> Scenario {
+    Scenario::named(name).expect(name)
+}
+
+fn family(name: &str) -> &'static [Scenario] {
+    families().find(|(it, _)| *it == name).expect(name).1
+}
+
+fn bits(group: Group) -> u32 {
+    group.ids().map(|id| 1 << id.0).sum()
+}
+
+// ---- No change is missing ----
+
+/// For each server that takes part: whether it leads, and is an old voter, a new voter and a new
+/// learner. The list is sorted, so it has no names.
+fn shape(sets: [u32; 4]) -> Vec<[bool; 4]> {
+    let mut servers = Vec::from_iter((0..5).map(|id| sets.map(|set| set >> id & 1 == 1)));
+    servers.retain(|parts| parts.contains(&true));
+    servers.sort_unstable();
+    servers
+}
+
+/// Any two different sets of voters among five servers, under any leader.
+fn shapes_by_brute_force() -> BTreeSet<Vec<[bool; 4]>> {
+    let mut shapes = BTreeSet::new();
+    for old in 1..32 {
+        for new in (1..32).filter(|new| *new != old) {
+            for leader in [1, 2, 4, 8, 16].into_iter().filter(|leader| old & leader != 0) {
+                shapes.insert(shape([leader, old, new, 0]));
+                shapes.insert(shape([leader, old, new, old & !new]));
+            }
+        }
+    }
+    shapes
+}
+
+#[test]
+fn a_family_has_each_pair_of_sets_of_voters_once_up_to_names() {
+    assert_eq!(shapes_by_brute_force().len(), family("change-plain").len());
+
+    for (name, scenarios) in families().filter(|(name, _)| !name.ends_with("-twice")) {
+        let mut generated = Vec::new();
+        for it in scenarios {
+            let new_voters = bits(it.new_voters.expect("it is a change"));
+            assert!(it.led && bits(it.servers) == bits(it.voters) | new_voters, "{it}");
+            generated.push(shape([1, bits(it.voters), new_voters, bits(it.new_learners)]));
+        }
+        assert!(generated.is_sorted_by_key(Vec::len), "small clusters come first in {name}");
+
+        let sizes = generated[0].len()..=generated[generated.len() - 1].len();
+        let expected = shapes_by_brute_force().into_iter().filter(|it| sizes.contains(&it.len()));
+
+        generated.sort_unstable();
+        assert_eq!(generated, Vec::from_iter(expected), "{name}");
+    }
+}
+
+#[test]
+fn with_two_requests_each_first_cluster_may_ask_for_any_voters() {
+    for name in ["change-twice", "change-elect-twice"] {
+        let starts = family(name).iter().map(|it| (bits(it.voters), bits(it.servers)));
+        assert_eq!(Vec::from_iter(starts), [(1, 3), (3, 3), (1, 7), (3, 7), (7, 7)]);
+
+        for scenario in family(name) {
+            let all = bits(scenario.servers);
+            let expected = (1..=all).flat_map(|voters| [(voters, 0), (voters, all & !voters)]);
+
+            for timers in &model(*scenario, Bug::None).init_states()[0].timers_set {
+                let requests = timers.iter().filter_map(|timer| match *timer {
+                    Timer::ChangeMembers(voters, learners) => Some((bits(voters), bits(learners))),
+                    _ => None,
+                });
+                assert_eq!(BTreeSet::from_iter(requests), expected.clone().collect(), "{scenario}");
+            }
+        }
+    }
+}
+
+#[test]
+fn each_scenario_has_a_plain_name_of_its_own_and_must_complete_its_change() {
+    let mut names = BTreeSet::from_iter(Scenario::all().map(|it| it.name));
+
+    for (family, scenarios) in families() {
+        assert!(names.insert(family) && family.starts_with("change-"), "{family}");
+
+        for scenario in scenarios {
+            let name = scenario.name;
+            assert!(names.insert(name) && named(name) == *scenario, "{name}");
+            assert!(name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-'), "{name}");
+            assert_eq!(scenario.witnesses, ["ChangeCompleted"]);
+            assert_eq!(scenario.params.validate(), Ok(()));
+        }
+    }
+}
+
+// ---- No family is empty ----
+
+/// Whether this action, and the state after it, show an event.
+type Event = fn(&Action, &State) -> bool;
+
+/// Searches breadth first, and stops at the first example.
+fn occurs(scenario: Scenario, event: impl Fn(&Action, &State) -> bool) -> bool {
+    let model = model(Scenario { is_monitored: false, ..scenario }, Bug::None);
+    let mut open = VecDeque::from(model.init_states());
+    let mut seen = HashableHashSet::new();
+
+    while let Some(state) = open.pop_front() {
+        for (action, next) in model.next_steps(&state) {
+            if !Model::within_boundary(&model, &next) {
+                continue;
+            }
+            if event(&action, &next) {
+                return true;
+            }
+            if seen.insert(next.clone()) {
+                open.push_back(next);
+            }
+        }
+    }
+    false
+}
+
+fn servers(state: &State) -> impl Iterator<Item = &Server> {
+    state.actor_states.iter().map(|server| &***server)
+}
+
+/// Whether the newest log ends in a joint configuration, so that no server has `C_new` yet.
+fn is_joint(state: &State) -> bool {
+    let newest = servers(state).map(|s| s.node.log()).max_by_key(|log| log.last());
+    newest.is_some_and(|log| log.configuration().is_joint())
+}
+
+fn arrives(action: &Action, kind: Kind) -> bool {
+    matches!(action, Deliver { msg: Msg::Raft { message, .. }, .. } if message.body.kind() == kind)
+}
+
+fn second_leader_is_elected(_: &Action, state: &State) -> bool {
+    let mut leaders = servers(state).filter(|s| s.node.is_leader());
+    leaders.any(|s| s.node.current_term() == Term(2) && s.node.log().configuration().is_joint())
+}
+
+fn second_leader_sends_entries(action: &Action, _: &State) -> bool {
+    let Deliver { msg: Msg::Raft { message, .. }, .. } = action else { return false };
+    message.term == Term(2) && matches!(message.body, Body::AppendEntries { .. })
+}
+
+fn two_servers_campaign(_: &Action, state: &State) -> bool {
+    servers(state).filter(|s| s.node.role().name() == RoleName::Candidate).count() == 2
+}
+
+/// What each family adds to `change-elect`.
+const FEATURES: &[(&str, Event)] = &[
+    ("change-rivals", two_servers_campaign),
+    ("change-rivals", second_leader_sends_entries),
+    ("change-handover", |action, _| arrives(action, Kind::TimeoutNow)),
+    ("change-crash", |action, _| matches!(action, Timeout(_, Timer::Crash))),
+    // A refused command changes no state, so it is no step.
+    ("change-command", |action, _| matches!(action, Timeout(_, Timer::Write))),
+    ("change-read", |action, _| arrives(action, Kind::ReadIndexReply)),
+    ("change-lease", |_, state| servers(state).any(|s| s.view.lease_read(s.now).is_ok())),
+    ("change-snapshot", |action, _| arrives(action, Kind::InstallSnapshot)),
+    ("change-stall", |action, _| matches!(action, Timeout(_, Timer::Sync))),
+    ("change-loss", |action, _| matches!(action, Drop(_))),
+    ("change-overtake", |_, state| state.network.len() == 2),
+];
+
+fn occurs_while_joint(name: &str, event: Event) -> bool {
+    occurs(named(name), |action, state| is_joint(state) && event(action, state))
+}
+
+#[test]
+fn each_feature_occurs_during_joint_consensus_and_only_in_its_family() {
+    // A new server joins, replaces the follower, or replaces the leader.
+    for change in ["01-to-012", "01-to-02", "01-to-12-demote"] {
+        for (family, event) in FEATURES {
+            assert!(occurs_while_joint(&format!("{family}-{change}"), *event), "{family}-{change}");
+        }
+    }
+
+    for (family, event) in FEATURES {
+        assert!(!occurs_while_joint("change-elect-01-to-02", *event), "{family}");
+    }
+}
+
+#[test]
+fn each_family_has_a_test_of_its_feature() {
+    for (name, _) in families() {
+        let is_tested = include_str!("actor_families.rs").contains(&format!("\"{name}"));
+        assert!(is_tested, "add the feature of {name} to FEATURES");
+    }
+}
+
+#[test]
+fn a_second_leader_is_elected_during_joint_consensus_if_there_are_two_terms() {
+    for name in ["change-elect-012-to-013", "change-elect-five-012-to-01234"] {
+        assert!(occurs_while_joint(name, second_leader_is_elected), "{name}");
+    }
+    assert!(occurs_while_joint("change-elect-twice-01-of-01", second_leader_sends_entries));
+
+    assert!(occurs_while_joint("change-plain-012-to-013", |_, _| true));
+    assert!(!occurs_while_joint("change-plain-012-to-013", second_leader_is_elected));
+}
+
+fn completes(scenario: Scenario, changes: usize) -> bool {
+    occurs(scenario, |_, state| {
+        servers(state).any(|server| {
+            let log = server.node.log();
+            let joint = log.configurations().filter(|(_, members)| members.is_joint());
+            let (index, members) = log.latest_configuration();
+
+            joint.count() == changes && !members.is_joint() && index <= server.view.commit_index
+        })
+    })
+}
+
+#[test]
+fn two_requests_can_complete_two_changes_and_no_third() {
+    for scenario in family("change-twice").iter().chain(family("change-elect-twice")) {
+        assert!(completes(*scenario, 2), "{scenario}");
+    }
+    assert!(!completes(named("change-twice-01-of-01"), 3));
+}
+
+// ---- The room for notices of removal ----
+
+#[test]
+fn a_scenario_has_room_for_notices_of_removal_exactly_if_its_bounds_say_so() {
+    let generated = named("change-plain-012-to-0");
+
+    for (name, has_room) in [(generated.name, true), ("change-plain-of-mine", false)] {
+        let scenario = Scenario { name, ..generated };
+        let bounded = model(scenario, Bug::None).within_boundary(is_within_bounds);
+
+        assert_eq!(
+            Search::default().run(&bounded).says("ChangeCompleted", Verdict::Seen),
+            has_room
+        );
+        assert_eq!(scenario.to_string().contains("AppendEntries"), has_room);
+    }
+}
+
+// ---- The report ----
+
+/// The report on invented outcomes, of which the first `complete` came to their end.
+fn report(scenarios: impl Iterator<Item = Scenario>, complete: usize) -> String {
+    let outcomes = Vec::from_iter(scenarios.enumerate().map(|(position, scenario)| {
+        let verdict = if position % 2 == 0 { Verdict::Holds } else { Verdict::Vacuous };
+        Outcome {
+            scenario,
+            states: 100_000,
+            walks: 0,
+            highest_term: Term(0),
+            verdicts: property_names().map(|property| (property, verdict)).collect(),
+            run: None,
+            is_interrupted: position >= complete,
+        }
+    }));
+    Report { outcomes: &outcomes, bug: Bug::None, wanted: None, seed: 1 }.to_string()
+}
+
+fn one_line(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[test]
+fn a_pass_or_an_incomplete_check_fits_on_50_lines() {
+    let of_users = PROPERTIES.len() - property_names().count();
+    let widened = |it| Scenario { crashes: None, in_flight: 2, ..it };
+
+    for complete in [0, 1, 200, 400, usize::MAX] {
+        for text in
+            [report(every_change(), complete), report(every_change().map(widened), complete)]
+        {
+            assert!(text.lines().count() <= 50 + of_users, "{text}");
+            assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+            assert_eq!(text.contains("Passed: "), complete == usize::MAX, "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_row_has_only_the_searches_that_came_to_their_end() {
+    let text = one_line(&report(every_change(), 113));
+
+    assert!(text.contains("change-plain 2 to 5 1 110 55 55 11,000,000 "), "{text}");
+    assert!(text.contains("change-rivals 2 2 3/25 2 2 300,000 "), "{text}");
+    assert!(!text.contains("change-twice"), "{text}");
+}
+
+#[test]
+fn a_row_has_the_bounds_that_were_searched() {
+    let with = |change: fn(Scenario) -> Scenario| {
+        one_line(&report(family("change-crash").iter().copied().map(change), usize::MAX))
+    };
+
+    assert!(with(|it| it).contains("2,500,000 1 crash Unless"));
+    assert!(with(|it| Scenario { crashes: Some(0), ..it }).contains("2,500,000 Unless"));
+    assert!(with(|it| Scenario { in_flight: 3, ..it }).contains("3 messages in flight"));
+
+    let text = with(|it| Scenario { batch: Some(1), ..it });
+    assert!(text.contains("at most 1 entry") && !text.contains("A family has"), "{text}");
+}
+
+#[test]
+fn a_part_of_a_family_is_not_reported_as_each_change() {
+    let text = one_line(&report(family("change-twice")[1..].iter().copied(), usize::MAX));
+    assert!(text.contains("2 changes of voters") && !text.contains("A family has"), "{text}");
+}
