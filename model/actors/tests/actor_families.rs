@@ -160,7 +160,8 @@ fn second_leader_is_elected(_: &Action, state: &State) -> bool {
 
 fn second_leader_sends_entries(action: &Action, _: &State) -> bool {
     let Deliver { msg: Msg::Raft { message, .. }, .. } = action else { return false };
-    message.term == Term(2) && matches!(message.body, Body::AppendEntries { .. })
+    let Body::AppendEntries { entries, .. } = &message.body else { return false };
+    message.term == Term(2) && !entries.is_empty()
 }
 
 fn two_servers_campaign(_: &Action, state: &State) -> bool {
@@ -177,7 +178,7 @@ const FEATURES: &[(&str, Event)] = &[
     ("change-command", |action, _| matches!(action, Timeout(_, Timer::Write))),
     ("change-read", |action, _| arrives(action, Kind::ReadIndexReply)),
     ("change-lease", |_, state| servers(state).any(|s| s.view.lease_read(s.now).is_ok())),
-    ("change-snapshot", |action, _| arrives(action, Kind::InstallSnapshot)),
+    ("change-snapshot", |action, _| matches!(action, Timeout(_, Timer::Snapshot))),
     ("change-stall", |action, _| matches!(action, Timeout(_, Timer::Sync))),
     ("change-loss", |action, _| matches!(action, Drop(_))),
     ("change-overtake", |_, state| state.network.len() == 2),
@@ -189,22 +190,34 @@ fn occurs_while_joint(name: &str, event: Event) -> bool {
 
 #[test]
 fn each_feature_occurs_during_joint_consensus_and_only_in_its_family() {
-    // A new server joins, replaces the follower, or replaces the leader.
-    for change in ["01-to-012", "01-to-02", "01-to-12-demote"] {
+    // A new server joins, a follower is removed, or the leader becomes a learner.
+    for change in ["01-to-012", "012-to-01", "012-to-12-demote"] {
         for (family, event) in FEATURES {
             assert!(occurs_while_joint(&format!("{family}-{change}"), *event), "{family}-{change}");
         }
     }
 
     for (family, event) in FEATURES {
-        assert!(!occurs_while_joint("change-elect-01-to-02", *event), "{family}");
+        assert!(!occurs_while_joint("change-elect-01-to-012", *event), "{family}");
     }
 }
 
 #[test]
+fn a_snapshot_carries_a_joint_configuration() {
+    assert!(occurs(named("change-snapshot-012-to-01"), |action, _| {
+        let Deliver { msg: Msg::Raft { message, .. }, .. } = action else { return false };
+        let Body::InstallSnapshot { snapshot } = &message.body else { return false };
+        snapshot.configuration.is_joint()
+    }));
+}
+
+#[test]
 fn each_family_has_a_test_of_its_feature() {
+    let tested_below =
+        ["change-plain", "change-twice", "change-elect", "change-elect-five", "change-elect-twice"];
+
     for (name, _) in families() {
-        let is_tested = include_str!("actor_families.rs").contains(&format!("\"{name}"));
+        let is_tested = tested_below.contains(&name) || FEATURES.iter().any(|(it, _)| *it == name);
         assert!(is_tested, "add the feature of {name} to FEATURES");
     }
 }
@@ -304,6 +317,7 @@ fn a_row_has_only_the_searches_that_came_to_their_end() {
     assert!(text.contains("change-plain 2 to 5 1 110 55 55 11,000,000 "), "{text}");
     assert!(text.contains("change-rivals 2 2 3/25 2 2 300,000 "), "{text}");
     assert!(!text.contains("change-twice"), "{text}");
+    assert!(text.contains("leaves out `change-elect-five` and `change-elect-twice`."), "{text}");
 }
 
 #[test]

@@ -448,6 +448,18 @@ fn each_state_of_a_walk_follows_from_an_earlier_one_by_an_action_of_its_model() 
 }
 
 #[test]
+fn a_walk_ends_if_its_model_has_no_step() {
+    let stuck =
+        Scenario { steps: 100, max_candidates: Some(0), crashes: Some(0), ..named("elect") };
+    let text = report(search(&model(stuck, Bug::None)), Bug::None);
+
+    assert!(
+        text.contains("sample 0 steps") && text.contains("never reaches its witness"),
+        "{text}"
+    );
+}
+
+#[test]
 fn the_report_of_a_walk_names_only_what_that_walk_has() {
     for (has_snapshots, has_slow_disks) in [(true, false), (false, true)] {
         let scenario = Scenario { steps: 10, has_snapshots, has_slow_disks, ..short_walk() };

@@ -41,6 +41,9 @@ const OTHER_CLUSTERS: &str = "\
 For other clusters, use the larger checker. For example:
 cargo run --release -p quorate-model -- check --voters 4 --terms 1";
 
+const NAMES_OF_CHANGES: &str = "--help lists the families, and a family's -v lists its scenarios. \
+In a name such as change-crash-012-to-013, n0 leads. Then come the servers that stay, leave and join.";
+
 /// The name for all families but the large ones.
 pub(crate) const EVERY_CHANGE: &str = "every-change";
 
@@ -96,6 +99,13 @@ pub(crate) fn help() -> String {
 
 /// The error for this word, with the nearest known one.
 pub(crate) fn unknown(word: &str) -> String {
+    let error = format!("{word:?} is not a scenario, a bug, a property or an option.");
+
+    // These names are so alike that the nearest one would mostly be another change.
+    if word.starts_with("change-") {
+        return wrapped(&format!("{error} {NAMES_OF_CHANGES}"), "");
+    }
+
     let mut known = bugs();
     known.extend(properties().into_iter().map(str::to_owned));
     known.extend(ALIASES.map(|(alias, _)| alias.to_owned()));
@@ -105,11 +115,6 @@ pub(crate) fn unknown(word: &str) -> String {
     if !word.starts_with('-') {
         known.extend(Scenario::all().map(|it| it.name.to_owned()));
         known.push(EVERY_CHANGE.to_owned());
-
-        for (family, scenarios) in families() {
-            known.push(family.to_owned());
-            known.extend(scenarios.iter().map(|it| it.name.to_owned()));
-        }
     }
 
     // The dashes of an option make it no more like another.
@@ -117,7 +122,6 @@ pub(crate) fn unknown(word: &str) -> String {
     let ranked = known.into_iter().map(|name| (distance(word, &name), name));
     let nearest = ranked.min().filter(|(distance, _)| *distance <= most_changes);
 
-    let error = format!("{word:?} is not a scenario, a bug, a property or an option.");
     match nearest {
         Some((_, nearest)) => wrapped(&format!("{error} Did you mean {nearest}?"), ""),
         None => {

@@ -8,16 +8,18 @@ use super::text::{grouped, listed, wrapped};
 use super::{Outcome, Verdict};
 use crate::{Group, Scenario, families};
 
-const SUBJECT: &str = "A family has each change of voters among so many servers, old and new ones \
-together, up to their names. The voters that leave are all removed, or all become learners. ES and QI \
-count the scenarios that test ElectionSafety and QuorumIntersection: with 0, a family is no evidence \
-for that property.";
+const SUBJECT: &str = "A family has each change of voters among its servers, which are the old and \
+the new voters together. Changes that differ only in names count once. The voters that leave are all \
+removed, or all become learners. ES counts the scenarios that test ElectionSafety: a server is a \
+candidate for a term that another has led. QI counts those that test QuorumIntersection: two majorities \
+could miss each other. With 0, a family is no evidence for that property.";
 
 /// [`additions`] names each difference from these bounds.
-const BOUNDS: &str = "Unless a row adds more, there is 1 request for a change, and n0 leads term 1. No \
-later leader sends entries. New servers have empty disks. There is 1 campaign at a time, and never more \
-than 1 pre-vote. No message is lost, and 1 is in flight, with extra room for notices of removal. There \
-are no crashes, commands, reads, snapshots, slow disks or clocks. A step that exceeds a bound is left out.";
+const BOUNDS: &str = "Unless a row adds more, there is 1 request for a change, and n0 leads term 1. A \
+second term allows an election, but its leader sends no entries. New servers have empty disks. There is \
+1 campaign at a time, and never more than 1 pre-vote. No message is lost or duplicated. 1 is in flight, \
+with extra room for those that tell servers of their removal. There are no crashes, commands, reads, \
+snapshots, slow disks or clocks. A step that exceeds a bound is left out.";
 
 /// The searches of all scenarios of one family. A time limit may have ended some.
 pub(super) struct Row<'a> {
@@ -41,11 +43,21 @@ pub(super) fn table(rows: &[Row], has_commands: bool) -> Vec<String> {
     for row in begun.iter().filter(|row| row.bounds().ticks > 0) {
         sentences.push(format!("In `{}`: {}", row.name, clocks(row.bounds())));
     }
+    sentences.extend(left_out(rows));
     if has_commands {
         sentences.push("-v prints all bounds.".to_owned());
     }
 
     vec![wrapped(SUBJECT, ""), lines(&begun).join("\n"), wrapped(&sentences.join(" "), "")]
+}
+
+/// A table of several families could seem to have them all.
+fn left_out(rows: &[Row]) -> Option<String> {
+    let absent = families().filter(|(name, _)| rows.iter().all(|row| row.name != *name));
+    let names = Vec::from_iter(absent.map(|(name, _)| format!("`{name}`")));
+
+    (rows.len() > 1 && !names.is_empty())
+        .then(|| format!("The table leaves out {}.", listed(&names)))
 }
 
 fn lines(rows: &[&Row]) -> Vec<String> {
@@ -97,6 +109,14 @@ impl<'a> Row<'a> {
         self.outcomes.iter().copied().filter(|it| it.is_complete())
     }
 
+    /// How many scenarios test this property. A search for another property goes on after a violation.
+    fn testing(&self, property: &str) -> usize {
+        let tests = |it: &&Outcome| {
+            it.says(property, Verdict::Holds) || it.says(property, Verdict::Violated)
+        };
+        self.complete().filter(tests).count()
+    }
+
     fn cells(&self) -> [String; 7] {
         let sizes = self.complete().map(|it| it.scenario.servers.ids().count());
         let least = sizes.clone().min().unwrap_or(0);
@@ -104,15 +124,14 @@ impl<'a> Row<'a> {
 
         let searched = self.complete().count();
         let all = self.outcomes.len();
-        let testing = |name| self.complete().filter(|it| it.says(name, Verdict::Holds)).count();
 
         [
             self.name.to_owned(),
             if least == most { most.to_string() } else { format!("{least} to {most}") },
             self.bounds().max_term.0.to_string(),
             if searched == all { all.to_string() } else { format!("{searched}/{all}") },
-            testing("ElectionSafety").to_string(),
-            testing("QuorumIntersection").to_string(),
+            self.testing("ElectionSafety").to_string(),
+            self.testing("QuorumIntersection").to_string(),
             grouped(self.complete().map(|it| it.states).sum()),
         ]
     }
@@ -138,7 +157,7 @@ fn additions(scenario: &Scenario) -> Vec<String> {
         (scenario.has_two_requests(), "any 2 requests"),
         (max_term > Term(1) && scenario.may_campaign.is_some(), "only n0 campaigns"),
         (max_candidates == Some(2), "2 campaigns at once"),
-        (max_term > Term(1) && last_sending_term == Some(Term(2)), "2nd leader's entries"),
+        (max_term > Term(1) && last_sending_term == Some(Term(2)), "2nd leader sends too"),
         (scenario.learners != Group::default(), "joining as learners"),
         (scenario.has_transfers, "handovers"),
         (scenario.ticks > 0, "leases and clocks"),

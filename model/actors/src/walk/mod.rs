@@ -65,6 +65,12 @@ pub(crate) fn sample(
         return Sample { walks: 0, steps: 0, run: Some(Vec::new()) };
     }
 
+    // Without a first step, the walks would never use up their steps.
+    let next_states = model.next_states(&first.state);
+    if !next_states.iter().any(|next| Model::within_boundary(model, next)) {
+        return Sample { walks: 0, steps: 0, run: None };
+    }
+
     let mut walker = Walker {
         model,
         stops_at,
