@@ -92,9 +92,10 @@ fn unpack(release: &str) -> tempfile::TempDir {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_typed_snapshot_and_commands_of_each_release_open_whole() {
-    for release in
-        ["9a7c06b1", "677f00a5", "800d276d", "28d8bcc4", "32249abb", "e65c8ab5", "975fdf76"]
-    {
+    for release in [
+        "9a7c06b1", "677f00a5", "800d276d", "28d8bcc4", "32249abb", "e65c8ab5", "975fdf76",
+        "05d37ed0",
+    ] {
         let folder = unpack(release);
         let (shelves, _node) = open(folder.path(), Begin::Resume).await;
         let items = [1, 2, 300, 301].map(|shelf| (shelf, item(shelf))).into();
@@ -132,6 +133,11 @@ async fn the_readable_snapshot_and_commands_of_release_10_open_whole() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_readable_snapshot_and_commands_of_release_11_open_whole() {
     readable_sample_opens_whole("975fdf76").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_readable_snapshot_and_commands_of_release_12_open_whole() {
+    readable_sample_opens_whole("05d37ed0").await;
 }
 
 async fn readable_sample_opens_whole(release: &str) {
