@@ -190,14 +190,10 @@ fn occurs_while_joint(name: &str, event: Event) -> bool {
 
 #[test]
 fn each_feature_occurs_during_joint_consensus_and_only_in_its_family() {
-    // A new server joins, a follower is removed, or the leader becomes a learner.
-    for change in ["01-to-012", "012-to-01", "012-to-12-demote"] {
-        for (family, event) in FEATURES {
-            assert!(occurs_while_joint(&format!("{family}-{change}"), *event), "{family}-{change}");
-        }
-    }
-
+    // This change has room for each feature. In some others, for example, a successor has the whole
+    // log only when its answer ends the joint configuration.
     for (family, event) in FEATURES {
+        assert!(occurs_while_joint(&format!("{family}-01-to-012"), *event), "{family}");
         assert!(!occurs_while_joint("change-elect-01-to-012", *event), "{family}");
     }
 }
