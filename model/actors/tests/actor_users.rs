@@ -395,6 +395,20 @@ fn a_commit_that_could_be_lost_names_an_election_quorum_of_the_rules() {
     }
 }
 
+#[test]
+fn after_a_crash_the_voters_on_the_disk_count_and_not_those_in_memory() {
+    // n0 makes itself the only voter. The others know of that, but their slow disks do not yet.
+    let is_losable: Condition = |model, state| {
+        let mut in_memory = state.actor_states.iter().map(|s| s.node.log().configuration());
+        let survives = Model::property(model, "CommitSurvives").condition;
+        in_memory.all(|members| members.voters.len() == 1) && !survives(model, state)
+    };
+
+    let model = model(named("change-stall-012-to-0-demote"), Bug::NoJointConsensus);
+    let search = Search { wanted: Some(OWN), ..Search::default() };
+    assert!(search.run(&model.property(Sometimes, OWN, is_losable)).says(OWN, Verdict::Seen));
+}
+
 // ---- Walks ----
 
 fn short_walk() -> Scenario {
