@@ -13,7 +13,7 @@ use quorate_actors::{
     Action, Bug, PROPERTIES, REFINES, RaftModel, Scenario, Setup, State, model, model_for,
     model_of, uses_symmetry, with_monitor,
 };
-use quorate_spec::{Configuration, NodeId, Protocol, Refusal, Rules, Sound};
+use quorate_spec::{Configuration, Duration, NodeId, Protocol, Refusal, Rules, Sound};
 use stateright::Expectation::{self, Always, Eventually, Sometimes};
 use stateright::actor::Network;
 use stateright::{Checker, Model, Property};
@@ -343,6 +343,20 @@ fn a_witness_that_no_state_shows_fails_only_a_scenario_that_lists_it() {
     assert!(text.ends_with(&format!("never reaches its witness {OWN}.")), "{text}");
 }
 
+#[test]
+fn a_wanted_witness_must_be_seen_even_if_only_some_models_have_it() {
+    let conditions: [(Condition, bool); 2] = [(|_, _| false, false), (|_, _| true, true)];
+
+    for (condition, passes) in conditions {
+        let models = [with_own("wipe", Sometimes, condition), model(named("wipe"), Bug::None)];
+        let outcomes = models.each_ref().map(search);
+
+        let wanted = Some(OWN);
+        let report = Report { outcomes: &outcomes, bug: Bug::None, wanted, seed: DEFAULT_SEED };
+        assert_eq!(report.has_passed(), passes, "{report}");
+    }
+}
+
 // ---- Quorums that are no majorities ----
 
 /// Any one voter commits. An election needs the votes of all voters but `absent`.
@@ -471,6 +485,46 @@ fn a_walk_ends_if_its_model_has_no_step() {
         text.contains("sample 0 steps") && text.contains("never reaches its witness"),
         "{text}"
     );
+}
+
+#[test]
+fn a_check_without_a_step_is_no_evidence_for_refines() {
+    let stuck =
+        Scenario { max_candidates: Some(0), crashes: Some(0), witnesses: &[], ..named("elect") };
+
+    for steps in [0, 100] {
+        let outcome = search(&model(Scenario { steps, ..stuck }, Bug::None));
+        assert!(outcome.says(REFINES, Verdict::Unwitnessed));
+
+        let text = report(outcome, Bug::None);
+        assert!(text.ends_with("no property was ever at stake, so this shows little."), "{text}");
+    }
+}
+
+#[test]
+fn a_lost_disk_loses_no_commit_unless_its_server_votes_again() {
+    let scenario = Scenario { loses_disks: true, crashes: Some(1), ..short_walk() };
+
+    let sound = search(&model(scenario, Bug::None));
+    assert!(sound.says("CommitSurvives", Verdict::Sampled), "{}", report(sound, Bug::None));
+
+    let broken = search(&model(scenario, Bug::AnswersForTheLost));
+    assert!(broken.run.is_some_and(|run| run.is_counterexample()));
+}
+
+#[test]
+fn a_walk_can_sample_each_scenario() {
+    let without_clocks = Scenario { tick: Duration(0), ..named("elect") };
+    let one = named("change-plain-0-to-1").voters;
+    let without_peers = Scenario { servers: one, voters: one, ..named("elect") };
+
+    for usual in Scenario::all().chain([without_peers, without_clocks]) {
+        let scenario = Scenario { steps: 200, witnesses: &[], ..usual };
+        let outcome = search(&model(scenario, Bug::None));
+
+        assert!(outcome.states >= scenario.steps, "{scenario}");
+        assert!(outcome.is_complete(), "{}", report(outcome, Bug::None));
+    }
 }
 
 #[test]

@@ -103,6 +103,7 @@ impl Run {
 
 impl Outcome {
     /// Whether the search has visited every state, or the walks have taken all their steps.
+    /// A model without any step is complete after its first state.
     pub fn is_complete(&self) -> bool {
         self.run.is_none() && !self.is_interrupted
     }
@@ -181,9 +182,10 @@ impl Findings {
     fn on_property(&self, name: &str, model: &RaftModel) -> Verdict {
         let witnesses = Invariant::named(name).map_or(&[][..], |it| it.witnesses);
 
-        // Refines needs no witness, because the monitor judges every step.
+        // Refines needs no witness, because the monitor judges every step. But there must be a step.
+        let is_judged = name == REFINES && self.states > 1;
         let was_at_stake =
-            name == REFINES || witnesses.iter().any(|(witness, _)| self.decided.contains(witness));
+            is_judged || witnesses.iter().any(|(witness, _)| self.decided.contains(witness));
 
         if self.decided.contains(name) {
             Verdict::Violated

@@ -154,6 +154,11 @@ impl Walker<'_> {
         let id = if is_any { self.any_server() } else { self.dice.pick(&busy) };
 
         let mut peers = Vec::from_iter(self.model.cfg.peers_of(id));
+        if peers.is_empty() {
+            // The model offers no move from a server to itself, so only the other moves remain.
+            peers.push(id);
+        }
+
         for _ in 0..peers.len() / 2 {
             if !self.dice.one_in(3) {
                 peers.remove(self.dice.below(peers.len()));
@@ -184,7 +189,7 @@ impl Walker<'_> {
     fn wait(&mut self) {
         let scenario = &self.model.cfg;
         let clocks = self.model.actors.len();
-        let timeout = (scenario.params.election_timeout.0 / scenario.tick.0) as usize;
+        let timeout = (scenario.params.election_timeout.0 / scenario.tick.0.max(1)) as usize;
 
         let long_wait = 1 + self.dice.below(clocks * (timeout + 1));
         let ticks = self.dice.pick(&[clocks, long_wait]).min(scenario.ticks as usize);
