@@ -508,6 +508,10 @@ fn a_lost_disk_loses_no_commit_unless_its_server_votes_again() {
     let sound = search(&model(scenario, Bug::None));
     assert!(sound.says("CommitSurvives", Verdict::Sampled), "{}", report(sound, Bug::None));
 
+    let text = report(sound, Bug::None);
+    assert!(text.contains("crashes that destroy the disk"), "{text}");
+    assert!(scenario.to_string().contains("destroys"), "{scenario}");
+
     let broken = search(&model(scenario, Bug::AnswersForTheLost));
     assert!(broken.run.is_some_and(|run| run.is_counterexample()));
 }
@@ -535,6 +539,7 @@ fn the_report_of_a_walk_names_only_what_that_walk_has() {
 
         assert_eq!(text.contains("snapshots"), has_snapshots, "{text}");
         assert_eq!(text.contains("slow disks"), has_slow_disks, "{text}");
+        assert!(!text.contains("destroy"), "{text}");
     }
 }
 
