@@ -24,6 +24,7 @@ const RELEASE_9: &str = "32249abb";
 const RELEASE_10: &str = "e65c8ab5";
 const RELEASE_11: &str = "975fdf76";
 const RELEASE_12: &str = "05d37ed0";
+const RELEASE_13: &str = "0f7f4627";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -105,6 +106,11 @@ fn the_directory_of_release_12_opens_whole() {
     opens_with_its_old_copy(RELEASE_12);
 }
 
+#[test]
+fn the_directory_of_release_13_opens_whole() {
+    opens_with_its_old_copy(RELEASE_13);
+}
+
 fn opens_with_its_old_copy(release: &str) {
     let mut cluster = opened_whole(release);
     assert_eq!(cluster.status(1)["level"], 3);
@@ -153,7 +159,7 @@ fn opened_whole(release: &str) -> Cluster {
 fn a_backup_of_each_format_opens_whole() {
     [
         RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7, RELEASE_8, RELEASE_9, RELEASE_10,
-        RELEASE_11, RELEASE_12,
+        RELEASE_11, RELEASE_12, RELEASE_13,
     ]
     .into_iter()
     .for_each(backups_open_whole);
