@@ -198,12 +198,12 @@ pub(crate) fn conflicting_commits(state: &State) -> Option<[(&Server, EntryId); 
 /// The servers whose logs on disk are no newer than the candidate's.
 pub(crate) fn voters_after_blackout(state: &State, candidate: &Server) -> Group {
     let last = candidate.disk.log.last();
-    group(servers_with_disks(state).filter(|s| s.disk.log.last() <= last))
+    group(servers_that_vote(state).filter(|s| s.disk.log.last() <= last))
 }
 
-/// A server that has lost its disk returns under a new id, and its old id never votes again.
-fn servers_with_disks(state: &State) -> impl Iterator<Item = &Server> {
-    servers_of(state).filter(|s| !s.past.has_lost_disk)
+/// A server that has lost its disk returns under a new id. Only faulty rules let it vote for the old one.
+fn servers_that_vote(state: &State) -> impl Iterator<Item = &Server> {
+    servers_of(state).filter(|s| !s.past.has_lost_vote)
 }
 
 pub(crate) fn newest_commit(state: &State) -> Option<EntryId> {
@@ -219,7 +219,7 @@ pub(crate) fn could_win(state: &State, candidate: &Server) -> bool {
     let was_voter = superseded.is_some_and(|members| members.is_voter(node.id()));
     let may_campaign = was_voter || quorums.members.is_voter(node.id());
 
-    let voters = servers_with_disks(state).filter(|s| s.node.log().last() <= node.log().last());
+    let voters = servers_that_vote(state).filter(|s| s.node.log().last() <= node.log().last());
     may_campaign && quorums.elects(group(voters))
 }
 

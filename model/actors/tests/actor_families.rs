@@ -5,10 +5,11 @@ use std::collections::{BTreeSet, VecDeque};
 use quorate_actors::results::Report;
 use quorate_actors::search::{Outcome, Search, Verdict};
 use quorate_actors::{
-    Action, Bug, Group, Msg, PROPERTIES, Scenario, Server, State, Timer, every_change, families,
-    is_within_bounds, model, property_names,
+    Action, Bug, Group, Msg, PROPERTIES, RaftModel, Scenario, Server, State, Timer, every_change,
+    families, is_within_bounds, model, property_names,
 };
 use quorate_spec::{Body, Kind, RoleName, Term};
+use stateright::Expectation::Always;
 use stateright::Model;
 use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::util::HashableHashSet;
@@ -168,17 +169,36 @@ fn two_servers_campaign(_: &Action, state: &State) -> bool {
     servers(state).filter(|s| s.node.role().name() == RoleName::Candidate).count() == 2
 }
 
+fn leader_hands_over(action: &Action, _: &State) -> bool {
+    arrives(action, Kind::TimeoutNow)
+}
+
+fn server_crashes(action: &Action, _: &State) -> bool {
+    matches!(action, Timeout(_, Timer::Crash))
+}
+
+fn server_has_lease(_: &Action, state: &State) -> bool {
+    servers(state).any(|s| s.view.lease_read(s.now).is_ok())
+}
+
 /// What each family adds to `change-elect`.
 const FEATURES: &[(&str, Event)] = &[
     ("change-rivals", two_servers_campaign),
     ("change-rivals", second_leader_sends_entries),
-    ("change-handover", |action, _| arrives(action, Kind::TimeoutNow)),
-    ("change-crash", |action, _| matches!(action, Timeout(_, Timer::Crash))),
+    ("change-handover", leader_hands_over),
+    ("change-crash", server_crashes),
     // A refused command changes no state, so it is no step.
     ("change-command", |action, _| matches!(action, Timeout(_, Timer::Write))),
     ("change-read", |action, _| arrives(action, Kind::ReadIndexReply)),
-    ("change-lease", |_, state| servers(state).any(|s| s.view.lease_read(s.now).is_ok())),
+    ("change-lease", server_has_lease),
     ("change-snapshot", |action, _| matches!(action, Timeout(_, Timer::Snapshot))),
+    ("change-duel-handover", two_servers_campaign),
+    ("change-duel-handover", leader_hands_over),
+    ("change-duel-crash", two_servers_campaign),
+    ("change-duel-crash", server_crashes),
+    ("change-duel-lease", two_servers_campaign),
+    ("change-duel-lease", server_has_lease),
+    ("change-duel", two_servers_campaign),
     ("change-stall", |action, _| matches!(action, Timeout(_, Timer::Sync))),
     ("change-loss", |action, _| matches!(action, Drop(_))),
     ("change-overtake", |_, state| state.network.len() == 2),
@@ -249,6 +269,81 @@ fn two_requests_can_complete_two_changes_and_no_third() {
     assert!(!completes(named("change-twice-01-of-01"), 3));
 }
 
+// ---- A bug shows what a family tests ----
+
+/// Stops at the first violation of this property, and does not look for the shortest run.
+fn search_for(property: &str, model: &RaftModel) -> Outcome {
+    Search { wanted: Some(property), most_states: 0, ..Search::default() }.run(model)
+}
+
+fn breaks(bug: Bug, property: &str, scenario: Scenario) -> bool {
+    search_for(property, &model(scenario, bug)).says(property, Verdict::Violated)
+}
+
+#[test]
+fn with_two_campaigns_a_double_vote_elects_two_leaders_in_each_change() {
+    let names = [
+        "change-rivals",
+        "change-duel-handover",
+        "change-duel-crash",
+        "change-duel-lease",
+        "change-duel",
+    ];
+
+    // Two rivals need a third server whose vote they contest.
+    let all = names.into_iter().flat_map(family);
+    let contested = Vec::from_iter(all.filter(|it| it.servers.ids().count() >= 3));
+    assert_eq!(contested.len(), 123);
+
+    for scenario in contested {
+        assert!(breaks(Bug::VotesTwice, "ElectionSafety", *scenario), "{scenario}");
+    }
+}
+
+/// The two leaders of the test above may be elected before the change begins.
+#[test]
+fn a_double_vote_elects_two_leaders_that_both_have_the_joint_configuration() {
+    const PROPERTY: &str = "OneJointLeaderPerTerm";
+
+    fn has_one_joint_leader_per_term(_: &RaftModel, state: &State) -> bool {
+        let leaders = servers(state).filter(|s| s.node.is_leader());
+        let mut joint = leaders.filter(|s| s.node.log().configuration().is_joint());
+
+        let mut terms = BTreeSet::new();
+        joint.all(|s| terms.insert(s.node.current_term()))
+    }
+
+    for name in ["change-duel-012-to-013", "change-duel-012-to-0123", "change-duel-0123-to-012"] {
+        let broken = model(named(name), Bug::VotesTwice);
+        let broken = broken.property(Always, PROPERTY, has_one_joint_leader_per_term);
+
+        assert!(search_for(PROPERTY, &broken).says(PROPERTY, Verdict::Violated), "{name}");
+    }
+}
+
+#[test]
+fn a_forgotten_vote_elects_two_leaders_only_with_two_campaigns() {
+    let is_broken = |it: &&Scenario| breaks(Bug::ForgetsVote, "ElectionSafety", **it);
+
+    assert_eq!(family("change-duel-crash").iter().filter(is_broken).count(), 12);
+    assert_eq!(family("change-crash").iter().filter(is_broken).count(), 0);
+}
+
+#[test]
+fn a_change_in_one_step_breaks_quorum_intersection_in_exactly_the_scenarios_that_test_it() {
+    const PROPERTY: &str = "QuorumIntersection";
+
+    let mut testing = 0;
+    for scenario in family("change-plain") {
+        let sound = model(Scenario { is_monitored: false, ..*scenario }, Bug::None);
+        let tests_it = search_for(PROPERTY, &sound).says(PROPERTY, Verdict::Holds);
+
+        assert_eq!(breaks(Bug::NoJointConsensus, PROPERTY, *scenario), tests_it, "{scenario}");
+        testing += usize::from(tests_it);
+    }
+    assert_eq!(testing, 51);
+}
+
 // ---- The room for notices of removal ----
 
 #[test]
@@ -291,15 +386,15 @@ fn one_line(text: &str) -> String {
 }
 
 #[test]
-fn a_pass_or_an_incomplete_check_fits_on_50_lines() {
+fn a_pass_or_an_incomplete_check_fits_on_58_lines() {
     let of_users = PROPERTIES.len() - property_names().count();
     let widened = |it| Scenario { crashes: None, in_flight: 2, ..it };
 
-    for complete in [0, 1, 200, 400, usize::MAX] {
+    for complete in [0, 1, 200, 400, 550, usize::MAX] {
         for text in
             [report(every_change(), complete), report(every_change().map(widened), complete)]
         {
-            assert!(text.lines().count() <= 50 + of_users, "{text}");
+            assert!(text.lines().count() <= 58 + of_users, "{text}");
             assert!(text.lines().all(|line| line.len() <= 80), "{text}");
             assert_eq!(text.contains("Passed: "), complete == usize::MAX, "{text}");
         }
@@ -310,9 +405,13 @@ fn a_pass_or_an_incomplete_check_fits_on_50_lines() {
 fn a_row_has_only_the_searches_that_came_to_their_end() {
     let text = one_line(&report(every_change(), 113));
 
-    assert!(text.contains("change-plain 2 to 5 1 110 55 55 11,000,000 "), "{text}");
+    assert!(text.contains("change-plain 2-5 1 110 55 55 11,000,000 "), "{text}");
     assert!(text.contains("change-rivals 2 2 3/25 2 2 300,000 "), "{text}");
     assert!(!text.contains("change-twice"), "{text}");
+    assert!(
+        text.contains("1 campaign at a time, a family is little evidence about votes"),
+        "{text}"
+    );
     assert!(text.contains("leaves out `change-elect-five` and `change-elect-twice`."), "{text}");
 }
 

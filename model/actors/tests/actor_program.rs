@@ -265,6 +265,15 @@ fn wrong_arguments_are_named() {
     }
 }
 
+#[test]
+fn the_example_in_the_error_for_an_unknown_change_exists() {
+    let error = String::from_utf8(run("change-election").stderr).expect("the error is text");
+    let mut words = error.split([' ', '\n', ',']);
+    let example = words.find(|word| word.starts_with("change-")).expect("the error has an example");
+
+    assert!(quorate_actors::Scenario::named(example).is_some(), "{error}");
+}
+
 /// A pipe whose reader has gone.
 fn closed() -> Stdio {
     let (_, mut writer) = std::io::pipe().expect("a pipe");

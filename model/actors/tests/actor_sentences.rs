@@ -120,3 +120,16 @@ fn a_rejected_step_shows_its_snapshot_and_what_it_wrote_sent_and_published() {
 fn one_disk_that_lacks_an_entry_is_named_as_one() {
     assert_says(&printed("CommitsOldTerms"), &["n1's disk lacks that entry."]);
 }
+
+#[test]
+fn a_rejected_step_names_the_messages_that_it_sends_after_its_write() {
+    let text = printed("every-change NoJointConsensus");
+
+    assert_eq!(text.matches("Later in this step, n0 sends ").count(), 2, "{text}");
+    assert!(!text.contains("sends nothing") && !text.contains("publishes nothing"), "{text}");
+}
+
+#[test]
+fn only_the_members_begin_with_a_committed_entry() {
+    assert_says(&printed("change-twice NoJointConsensus"), &["and all members have committed"]);
+}

@@ -498,6 +498,7 @@ fn a_check_without_a_step_is_no_evidence_for_refines() {
 
         let text = report(outcome, Bug::None);
         assert!(text.ends_with("no property was ever at stake, so this shows little."), "{text}");
+        assert!(!text.contains(" 1 states"), "{text}");
     }
 }
 
@@ -514,6 +515,17 @@ fn a_lost_disk_loses_no_commit_unless_its_server_votes_again() {
 
     let broken = search(&model(scenario, Bug::AnswersForTheLost));
     assert!(broken.run.is_some_and(|run| run.is_counterexample()));
+}
+
+#[test]
+fn a_server_that_answers_for_its_former_id_counts_as_a_voter() {
+    const PROPERTY: &str = "CommitSurvives";
+
+    // `gap` has no election, so only the votes that a server could get show the harm.
+    let scenario = Scenario { loses_disks: true, crashes: Some(1), ..named("gap") };
+    let search = Search { wanted: Some(PROPERTY), ..Search::default() };
+
+    assert!(search.run(&model(scenario, Bug::AnswersForTheLost)).says(PROPERTY, Verdict::Violated));
 }
 
 #[test]
@@ -553,6 +565,11 @@ fn only_the_program_says_that_it_has_checked_the_production_code() {
     let output = Command::new(env!("CARGO_BIN_EXE_quorate-actors")).arg("wipe").output();
     let heading = "Model check of Raft's safety properties, on Quorate's production protocol code:";
     assert!(output.expect("the program starts").stdout.starts_with(heading.as_bytes()));
+
+    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
+    let output = program.args(["wipe", "LongLease"]).output().expect("the program starts");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("Passed: ") && !text.contains("production"), "{text}");
 }
 
 #[test]

@@ -62,9 +62,10 @@ A *claim* is a property that must always hold. There are three kinds of evidence
 The *widest bounds* below come from different searches. For example, one search may have five servers, and another three terms, although none has both.
 The searches also have further limits: see [the scenarios](model/actors/README.md#the-scenarios) and [the words of the slices](#assumptions).
 
-The figures below leave out the actor model's [families](model/actors/README.md#every-change-of-voters-within-bounds), which pass too. They search every change of voters among up to five servers within one term, with no lost message, and one in flight besides those that tell servers of their removal.
-That tests quorum intersection, but a family with one term is no evidence for election safety. A second term meets the changes among up to four servers, and those among five only in a large family that `every-change` leaves out.
-Two campaigns at once, leases, a crash and a second change each meet at most three servers, in separate families.
+The figures below leave out the actor model's [families](model/actors/README.md#every-change-of-voters-within-bounds), which pass too. A *family* searches each change of voters in a small cluster, within the bounds on that page.
+Each change among three or four servers meets an election with two rival candidates. A test plants a double vote in each of these searches, and must find two leaders.
+Among three servers, separate families add a crash, a lease or a handover to that election.
+Changes among five servers test quorum intersection. They meet at most one campaign at a time, which is little evidence about votes.
 "
     );
 

@@ -42,7 +42,7 @@ For other clusters, use the larger checker. For example:
 cargo run --release -p quorate-model -- check --voters 4 --terms 1";
 
 const NAMES_OF_CHANGES: &str = "--help lists the families, and a family's -v lists its scenarios. \
-In a name such as change-crash-012-to-013, n0 leads. Then come the servers that stay, leave and join.";
+In a name such as change-duel-012-to-013, n0 leads. Then come the servers that stay, leave and join.";
 
 /// The name for all families but the large ones.
 pub(crate) const EVERY_CHANGE: &str = "every-change";

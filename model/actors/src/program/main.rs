@@ -110,8 +110,11 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
 /// A report cannot know which code was checked, so the program adds that to the heading.
 fn findings(report: &Report) -> String {
     let subject = "Raft's safety properties";
-    let with_code = format!("{subject}, on Quorate's production protocol code");
-    report.findings().replacen(subject, &with_code, 1)
+    let code = match report.bug {
+        Bug::None => "on Quorate's production protocol code",
+        _ => "with that bug in the protocol",
+    };
+    report.findings().replacen(subject, &format!("{subject}, {code}"), 1)
 }
 
 /// Says how the searches have counted their states. The usual way is only worth a line under `-v`.

@@ -11,26 +11,33 @@ use super::text::{count, listed};
 use crate::journal::{Change, Trigger};
 use crate::{Scenario, Server};
 
-/// The facts of this change, as sentences. `earlier` has the changes before it in the same step.
-pub(super) fn facts(scenario: &Scenario, earlier: &[&Change], change: &Change) -> String {
+/// The facts of the change at this position of a step, as sentences.
+pub(super) fn facts(scenario: &Scenario, step: &[&Change], position: usize) -> String {
+    let change = step[position];
+    let later = &step[position + 1..];
+    let id = change.id();
     let mut facts = Vec::new();
 
-    for persist in earlier.iter().filter_map(|it| it.effects.persist.as_ref()) {
-        facts.push(format!(
-            "Earlier in this step, {:?} wrote {}.",
-            change.id(),
-            write(&persist.write)
-        ));
+    for earlier in &step[..position] {
+        if let Some(persist) = &earlier.effects.persist {
+            facts.push(format!("Earlier in this step, {id:?} wrote {}.", write(&persist.write)));
+        }
+        for (to, msg) in &earlier.sent {
+            facts.push(format!("Earlier in this step, {id:?} sent {to:?} {msg:?}."));
+        }
     }
 
     input(change, &mut facts);
     if change.trigger != Trigger::Restart {
-        effects(scenario, change, &mut facts);
+        effects(scenario, change, later, &mut facts);
     }
     storage(scenario, &change.new, &mut facts);
     peers(change, &mut facts);
     times(&scenario.params, change, &mut facts);
 
+    for Outgoing { to, message: content, .. } in later.iter().flat_map(|it| &it.effects.send) {
+        facts.push(format!("Later in this step, {id:?} sends {to:?} {}.", message(content)));
+    }
     facts.join(" ")
 }
 
@@ -55,13 +62,15 @@ fn input(change: &Change, facts: &mut Vec<String>) {
     }
 }
 
-fn effects(scenario: &Scenario, change: &Change, facts: &mut Vec<String>) {
+/// A fast disk finishes a write within the step, which can cause the `later` changes.
+fn effects(scenario: &Scenario, change: &Change, later: &[&Change], facts: &mut Vec<String>) {
     let Change { effects, new, .. } = change;
 
     let written = effects.persist.as_ref().map_or("nothing".into(), |it| write(&it.write));
     facts.push(format!("{:?} writes {written}.", change.id()));
 
-    if effects.send.is_empty() {
+    let sends_later = later.iter().any(|it| !it.effects.send.is_empty());
+    if effects.send.is_empty() && !sends_later {
         let sent = if change.sent.is_empty() {
             "nothing new"
         } else {
@@ -82,8 +91,10 @@ fn effects(scenario: &Scenario, change: &Change, facts: &mut Vec<String>) {
         facts.push(format!("It sends {to:?} {} {when}.", message(content)));
     }
 
+    let publishes_later = later.iter().any(|it| it.effects.publish.is_some());
     facts.push(match effects.publish {
         Some(published) => format!("It publishes {}.", view(published)),
+        None if publishes_later => "It publishes only later in this step.".into(),
         None => "It publishes nothing.".into(),
     });
 }

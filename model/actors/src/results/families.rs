@@ -12,7 +12,8 @@ const SUBJECT: &str = "A family has each change of voters among its servers, whi
 the new voters together. Changes that differ only in names count once. The voters that leave are all \
 removed, or all become learners. ES counts the scenarios that test ElectionSafety: a server is a \
 candidate for a term that another has led. QI counts those that test QuorumIntersection: two majorities \
-could miss each other. With 0, a family is no evidence for that property.";
+could miss each other. With 0, a family is no evidence for that property. With 1 campaign at a time, \
+a family is little evidence about votes, whatever its ES.";
 
 /// [`additions`] names each difference from these bounds.
 const BOUNDS: &str = "Unless a row adds more, there is 1 request for a change, and n0 leads term 1. A \
@@ -127,7 +128,7 @@ impl<'a> Row<'a> {
 
         [
             self.name.to_owned(),
-            if least == most { most.to_string() } else { format!("{least} to {most}") },
+            if least == most { most.to_string() } else { format!("{least}-{most}") },
             self.bounds().max_term.0.to_string(),
             if searched == all { all.to_string() } else { format!("{searched}/{all}") },
             self.testing("ElectionSafety").to_string(),
@@ -140,8 +141,11 @@ impl<'a> Row<'a> {
 /// Each further addition gets a line of its own, in the last column.
 fn line(cells: [String; 7], additions: &[String]) -> String {
     let [name, servers, terms, scenarios, elections, quorums, states] = cells;
+
+    // The first two columns share their width, so the longest name reaches below the head `servers`.
+    let width = 25_usize.saturating_sub(name.len());
     let start = format!(
-        "{name:18} {servers:>7} {terms:>5} {scenarios:>9} {elections:>2} {quorums:>2} {states:>10} "
+        "{name} {servers:>width$} {terms:>5} {scenarios:>9} {elections:>2} {quorums:>2} {states:>10} "
     );
 
     let separator = format!("\n{}", " ".repeat(start.len()));

@@ -6,6 +6,12 @@ pub(super) fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{ending}")
 }
 
+/// Like [`count`], with commas between the thousands: "1,110 states".
+pub(super) fn amount(number: usize, noun: &str) -> String {
+    let ending = if number == 1 { "" } else { "s" };
+    format!("{} {noun}{ending}", grouped(number))
+}
+
 /// The items in a sentence, such as "4, 7 and 13".
 pub(super) fn listed(items: &[String]) -> String {
     match items {

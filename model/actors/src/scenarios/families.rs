@@ -31,6 +31,12 @@ const ONE_TERM: Scenario = Scenario { max_term: Term(1), may_campaign: Some(grou
 /// The leader of the second term sends entries too.
 const BOTH_SEND: Scenario = Scenario { last_sending_term: Some(Term(2)), ..BASE };
 
+/// Two candidates can ask one voter for its vote. With one campaign at a time, that is rare.
+const DUEL: Scenario = Scenario { max_candidates: Some(2), ..BASE };
+
+/// The clocks stop after one election timeout.
+const LEASE: Scenario = Scenario { params: COARSE, tick: Duration(2), ticks: 3, ..BASE };
+
 /// In place of one fixed change, an operator asks for any voters, until leaders have accepted twice.
 const ANY_TWICE: Option<Group> = Some(Group::ANY_TWICE);
 
@@ -43,9 +49,13 @@ const TABLE: &[(&str, Size, Scenario)] = &[
     ("change-crash", UpTo(3), Scenario { crashes: Some(1), ..BASE }),
     ("change-command", UpTo(3), Scenario { commands: Some(1), ..BASE }),
     ("change-read", UpTo(3), Scenario { reads: Some(1), ..BASE }),
-    ("change-lease", UpTo(3), Scenario { params: COARSE, tick: Duration(2), ticks: 3, ..BASE }),
+    ("change-lease", UpTo(3), LEASE),
     ("change-snapshot", UpTo(3), Scenario { has_snapshots: true, ..BASE }),
+    ("change-duel-handover", UpTo(3), Scenario { has_transfers: true, ..DUEL }),
+    ("change-duel-crash", UpTo(3), Scenario { crashes: Some(1), ..DUEL }),
+    ("change-duel-lease", UpTo(3), Scenario { max_candidates: DUEL.max_candidates, ..LEASE }),
     // `cargo test` searches only the families above.
+    ("change-duel", UpTo(4), DUEL),
     ("change-stall", UpTo(3), Scenario { has_slow_disks: true, ..BASE }),
     ("change-loss", UpTo(3), Scenario { is_lossy: true, ..BASE }),
     ("change-overtake", UpTo(3), Scenario { in_flight: 2, ..BASE }),
