@@ -11,6 +11,7 @@
 //! - Recovery makes a backup, never a node. A new cluster starts from it, and no rule about votes is bent.
 
 mod admin;
+mod advice;
 mod commands;
 mod dev;
 mod files;

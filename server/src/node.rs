@@ -15,7 +15,6 @@ use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use crate::CommandError;
 use crate::admin::listener::{self, MOST_MONITORS, MOST_OPERATORS};
 use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::serve::access::ClientAccess;
@@ -28,6 +27,7 @@ use crate::serve::{self, NodeParts, addresses, clients, listen_on, memory};
 use crate::store::Store;
 use crate::store::entry::LeaderStamp;
 use crate::time::{self, ClusterClock};
+use crate::{CommandError, advice};
 
 /// How long a stopping server waits for clients that do not read their replies.
 const FAREWELL: Duration = Duration::from_secs(5);
@@ -287,7 +287,8 @@ impl<'a> Startup<'a> {
             Some(stamp.to_bytes())
         };
 
-        let node = self.options.builder().stamp(stamp).open(site, store.clone()).await?;
+        let opened = self.options.builder().stamp(stamp).open(site, store.clone()).await;
+        let node = opened.map_err(advice::for_serve)?;
         Ok(OpenedNode { node, store, clock })
     }
 

@@ -32,7 +32,7 @@ const CRATES: [(&str, &[&str]); 6] = [
         "server",
         &[
             "dev", "node", "operator", "admin", "serve", "script", "commands", "time", "store",
-            "resp", "settings", "secrets", "files", "logging",
+            "resp", "advice", "settings", "secrets", "files", "logging",
         ],
     ),
     ("model", &["lab", "explorer", "ledger", "plot"]),

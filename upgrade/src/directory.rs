@@ -33,7 +33,8 @@ pub(crate) async fn upgrade(
 ) -> Result<Upgraded, UpgradeError> {
     // The key-value server keeps its node's directory inside the one of `--data`.
     let inner = directory.join("node");
-    let is_of_server = !directory.join("identity").exists() && inner.join("identity").exists();
+    let is_of_server =
+        !directory.join("identity").exists() && inner.is_dir() && exists(&inner.join("identity"))?;
     let directory = if is_of_server { &inner } else { directory };
 
     // Before the lock, which would leave a file in a foreign directory.

@@ -177,8 +177,11 @@ pub(super) fn is_unfinished(path: &Path) -> bool {
     path.join(DRAFT).exists() && !exists(path)
 }
 
-/// Refuses a directory that has the files of a node, but no identity. It may hold the only copy of the data.
+/// Refuses a directory that has the files of a node, but no identity, and one that this process cannot look
+/// into. Either may hold the only copy of the data.
 pub(super) fn refuse_lost_identity(path: &Path) -> Result<(), OpenError> {
+    refuse_inaccessible(&path.join(IDENTITY))?;
+
     let register = small_files::text_of(&read_only(path), REGISTER).ok().flatten();
     let has_register = register.is_some_and(|text| text.starts_with("quorate "));
     let is_ours = has_register || path.join("log").join(durable_marker::NAME).is_file();
@@ -188,6 +191,17 @@ pub(super) fn refuse_lost_identity(path: &Path) -> Result<(), OpenError> {
         return Err(OpenError::damaged(&path.join(IDENTITY), "it is missing"));
     }
     Ok(())
+}
+
+/// Fails if the file system does not say whether this path exists. `Path::exists` takes that for a no.
+pub(super) fn refuse_inaccessible(path: &Path) -> Result<(), OpenError> {
+    match path.try_exists() {
+        // Nothing exists below a plain file.
+        Err(error) if error.kind() != io::ErrorKind::NotADirectory => {
+            Err(OpenError::io("look for", path)(error))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Creates the directory and its parents. Their names are durable before anything is in them.

@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use quorate_spec::NodeId;
 use thiserror::Error;
 
+use crate::runtime::advice::{RECOVER, REPLACE};
+
 /// Why a data directory cannot be opened, and what to do.
 #[derive(Debug, Error)]
 pub enum OpenError {
     /// The file system reported an error.
-    #[error("cannot {action} {}: {source}", .path.display())]
+    #[error("cannot {action} {}: {source}{}", .path.display(), advice_on_access(.source))]
     Io {
         /// What was tried.
         action: &'static str,
@@ -21,15 +23,16 @@ pub enum OpenError {
     },
     /// The directory is already open, in this process or another one.
     #[error(
-        "{} is already open in this process or in another one: stop that node, or choose another \
-         directory",
+        "{} is already open in this process or in another one: check the path, or stop that node \
+         first",
         .0.display()
     )]
     InUse(PathBuf),
     /// The directory belongs to another program.
     #[error(
-        "{} is not a data directory of Quorate: it contains {found:?}, but no file `identity`. \
-         Choose an empty directory for the node",
+        "{} is not a data directory of Quorate: it contains {found:?}, but no file `identity`. Check \
+         the path and the mount, and keep these files. Choose an empty directory for the node only if \
+         the node is new",
         .path.display()
     )]
     NotOurs {
@@ -54,8 +57,8 @@ pub enum OpenError {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "{} belongs to cluster {found:016x}, not to {expected:016x}: choose the right directory \
-         for this node",
+        "{} belongs to cluster {found:016x}, not to {expected:016x}: check the path, and use the \
+         cluster of this node's first start. Keep the directory",
         .path.display()
     )]
     OtherCluster {
@@ -68,8 +71,8 @@ pub enum OpenError {
     },
     /// The directory belongs to another node.
     #[error(
-        "{} belongs to node {found}, not to node {expected}: start node {found} on it, or choose \
-         another directory for node {expected}",
+        "{} belongs to node {found}, not to node {expected}: check the id, the path and the mount. \
+         Keep the directory for node {found}",
         .path.display()
     )]
     OtherNode {
@@ -84,8 +87,7 @@ pub enum OpenError {
     /// entries that it acknowledged must not vote.
     #[error(
         "{} is damaged: {what}. A node that has lost acknowledged entries must not vote. Keep the \
-         directory for an investigation, remove this node from the cluster, and add one with a \
-         new id on an empty directory",
+         directory, and check its disk and its mount. {REPLACE}. {RECOVER}",
         .path.display()
     )]
     Damaged {
@@ -109,13 +111,22 @@ impl OpenError {
     }
 }
 
+/// What to do if the file system denies access. Empty for any other error.
+fn advice_on_access(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            ". Check the owner and the permissions: the node's user must be able to enter each folder, \
+             and to read and write each file (`chmod -R u+rwX DIRECTORY`)"
+        }
+        _ => "",
+    }
+}
+
 /// What to do with a directory of another format.
 fn advice(found: u64, known: u64) -> &'static str {
     match found {
         _ if found > known => "start the newer program again",
         2 => "convert it with `quorate-upgrade DIRECTORY`, on every node that ran release 1",
-        _ => {
-            "run the older program, or add this server again under a new id, on an empty directory"
-        }
+        _ => "run the older program that wrote it, and keep the directory",
     }
 }

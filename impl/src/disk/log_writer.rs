@@ -18,6 +18,7 @@ use crate::disk::durable_marker::DurableMarker;
 use crate::disk::format::{Format, Head};
 use crate::disk::segments::LogEnd;
 use crate::disk::snapshot_files::SnapshotFiles;
+use crate::runtime::advice::{RECOVER, REPLACE};
 use crate::storage::record::Record;
 use crate::storage::{StorageError, WriteProgress};
 use crate::telemetry::syncs::Syncs;
@@ -222,8 +223,8 @@ fn explain(error: &io::Error) -> String {
     match error.kind() {
         // `DiskFolder::create` restores the log's own folder, so the one above it must be gone.
         io::ErrorKind::NotFound => format!(
-            "{error}. The node's directory was removed or unmounted: put it back first, or \
-             replace the node under a new id"
+            "{error}. The node's directory was removed or unmounted: put it back first. {REPLACE}. \
+             {RECOVER}"
         ),
         _ => error.to_string(),
     }

@@ -156,6 +156,7 @@ impl DiskStorage {
         let directory = Directory::open(path, cluster, node, id)?;
         let Directory { identity, is_new, .. } = directory;
         if !is_new && !directory.log().is_dir() {
+            directory::refuse_inaccessible(&directory.log())?;
             return Err(OpenError::damaged(&directory.log(), "it is missing"));
         }
 
@@ -186,7 +187,8 @@ impl DiskStorage {
     }
 
     /// Whether there is a complete directory of any node at this path. If its creation was
-    /// interrupted, the next start creates it again.
+    /// interrupted, the next start creates it again. The answer is also `false` if this process may
+    /// not look into the directory, so it is no reason to delete anything.
     #[must_use]
     pub fn is_at(path: impl AsRef<Path>) -> bool {
         directory::exists(path.as_ref())
@@ -197,7 +199,7 @@ impl DiskStorage {
         directory::is_unfinished(path.as_ref())
     }
 
-    /// Fails if there are the files of a node at this path, but its identity is gone.
+    /// Fails if there are the files of a node at this path, but its identity is gone or out of reach.
     pub(crate) fn refuse_lost_identity(path: &Path) -> Result<(), OpenError> {
         directory::refuse_lost_identity(path)
     }

@@ -3,6 +3,7 @@
 use quorate_spec::{Fatal, Index, NodeId, Refusal};
 use thiserror::Error;
 
+use crate::runtime::advice::{RECOVER, REPLACE};
 pub use crate::runtime::stopped::Stopped;
 use crate::storage::StorageError;
 
@@ -68,8 +69,8 @@ pub enum StopReason {
     MachineGone,
     /// The storage has lost an entry that the protocol needs.
     #[error(
-        "entry {0} is missing from the storage: remove this node from the cluster, and add one \
-         with a new id on an empty directory"
+        "entry {0} is missing from the storage. Keep the directory, and check its disk and its mount. \
+         {REPLACE}. {RECOVER}"
     )]
     ContentMissing(Index),
     /// A leader contradicts an entry that this node knows to be committed. This must never happen.

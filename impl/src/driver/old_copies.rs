@@ -9,6 +9,7 @@ use tracing::error;
 use crate::peers::AddressBook;
 use crate::peers::admission::{AdmissionEvent, Ruling};
 use crate::peers::verdicts::REMEDY;
+use crate::runtime::advice::RECOVER;
 use crate::runtime::members::Members;
 
 pub(crate) struct OldCopyWatch {
@@ -68,7 +69,7 @@ impl OldCopyWatch {
             error!(
                 %peer,
                 "this peer runs on an old copy of its directory: entries that it has acknowledged \
-                 are gone. {REMEDY}"
+                 are gone. {REMEDY}. {RECOVER}"
             );
         }
     }

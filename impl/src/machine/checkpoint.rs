@@ -54,8 +54,9 @@ impl StoreOwner {
     pub(super) fn admit(self, found: StoreOwner) -> Result<(), String> {
         if found.stage == StoreStage::Salvaged && self.stage != StoreStage::Salvaged {
             return Err(format!(
-                "{WRONG_STORE}. The store holds a salvaged state, which can only found a new cluster. Give \
-                 this node its own store, or an empty one if it joins"
+                "{WRONG_STORE}. The store holds a salvaged state, which can only found a new cluster. \
+                 Keep it, and give this node its own store. Only a node that joins needs a new, empty \
+                 one"
             ));
         }
 
@@ -71,10 +72,10 @@ impl StoreOwner {
             "another cluster"
         };
         Err(format!(
-            "{WRONG_STORE}. The store belongs to {whose}: its checkpoint names \
-             node {node} of cluster {cluster:016x} with the directory {incarnation:016x}, and this is node \
-             {} of cluster {:016x} with the directory {:016x}. Give this node its own store, or an empty \
-             one if the node is new",
+            "{WRONG_STORE}. The store belongs to {whose}: its checkpoint names node {node} of cluster \
+             {cluster:016x} with the directory {incarnation:016x}, and this is node {} of cluster \
+             {:016x} with the directory {:016x}. Check the paths and the mounts of the store and the \
+             directory, and keep both. Only a new node needs a new, empty store",
             own.node, own.cluster, own.incarnation
         ))
     }

@@ -68,13 +68,14 @@ impl<M: StateMachine> Sessions<M> {
             }
             (FirstState::Export(_), Some(_)) => {
                 "the state machine's store has a checkpoint, and the export would replace its data. \
-                 Start with an empty store"
+                 Keep that store, and check the paths and the mounts. To restore the export, start \
+                 with a new, empty store"
             }
             (FirstState::UnownedStore, Some(checkpoint)) if !is_released(checkpoint, own) => {
                 "the directory is new, but the state machine's store has a checkpoint. The store \
-                 belongs to another node, or this node's directory is missing. Start with the right \
-                 directory, or with an empty store. To found a new cluster on this data, use \
-                 `Builder::found_from_machine`"
+                 belongs to another node, or this node's directory is missing. Keep the store, and \
+                 check the paths and the mounts. Only a new node needs a new, empty store. To found a \
+                 new cluster on this data, use `Builder::found_from_machine`"
             }
             _ => return self.adopt(source, checkpoint, own, out).map_err(FirstStateError::Machine),
         };

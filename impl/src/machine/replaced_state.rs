@@ -73,8 +73,8 @@ impl<M: StateMachine> Sessions<M> {
 
         warn!(
             file = %file.display(),
-            "another founder's state replaces the data of this node, which is saved as an export. Delete \
-             the file if the founders had the same data"
+            "another founder's state replaces the data of this node, which is saved as an export. \
+             Keep the file until the cluster serves the right data"
         );
         Ok(())
     }

@@ -32,6 +32,7 @@ use crate::machine::typed::encoding::OTHER_TYPE;
 use crate::node::builder::Builder;
 use crate::node::client_ends::MachineEnds;
 use crate::node::parts::{NodeParts, ResumedMachine};
+use crate::runtime::advice::{RECOVER, REPLACE};
 use crate::runtime::host::{NodeHost, Process, off_runtime};
 use crate::runtime::limits::LimitsError;
 use crate::runtime::safeguards::Safeguard;
@@ -55,8 +56,8 @@ pub enum StartError {
     ClockStops,
     /// The log begins with a snapshot, but the storage does not have that snapshot.
     #[error(
-        "the snapshot up to entry {} is missing: remove this node from the cluster, and add one \
-         with a new id on an empty directory",
+        "the snapshot up to entry {} is missing. Keep the directory, and check its disk and its \
+         mount. {REPLACE}. {RECOVER}",
         .0.index
     )]
     StateMissing(EntryId),
@@ -79,8 +80,8 @@ fn not_restored(last: Index, why: &str) -> String {
             format!("cannot restore the snapshot up to entry {last}: {why}")
         }
         _ => format!(
-            "cannot restore the snapshot up to entry {last}: {why}. If the disk has damaged it, remove this \
-             node from the cluster, and add one with a new id on an empty directory"
+            "cannot restore the snapshot up to entry {last}: {why}. Keep the directory, and check the \
+             paths, the mounts and the program's version. {REPLACE}. {RECOVER}"
         ),
     }
 }

@@ -19,6 +19,7 @@ use crate::machine::sessions::pieces::ENTRY;
 use crate::machine::typed::{State, TypedMachine};
 use crate::node::builder::Builder;
 use crate::node::{RunningNode, StartError};
+use crate::runtime::advice::{RECOVER, REPLACE};
 use crate::storage::Storage;
 use crate::tcp::{Addresses, ClusterId, Security, TcpOptions, TcpTransport, TransportError};
 use crate::transport::Wire;
@@ -89,7 +90,9 @@ pub enum NodeError {
     Directory(#[from] OpenError),
     /// The directory belongs to another cluster.
     #[error(
-        "{} does not belong to cluster {cluster}: choose the right directory for this node",
+        "{} does not belong to cluster {cluster}: check the path, and use the cluster name of this \
+         node's first start. Keep the directory, because only a backup moves its data to another \
+         name. A node that has never held data can take a new directory beside the old one",
         .directory.display()
     )]
     OtherCluster {
@@ -114,8 +117,7 @@ pub enum NodeError {
     NoAddress(NodeId),
     /// The node should continue, but its directory contains no node.
     #[error(
-        "{} contains no node: is its disk mounted? If the data is lost, remove this node from the \
-         cluster, and add one with a new id",
+        "{} contains no node: is its disk mounted? Check the path too. {REPLACE}. {RECOVER}",
         .0.display()
     )]
     NothingThere(PathBuf),
@@ -396,8 +398,8 @@ fn warn_of_untested_system(id: NodeId) {
     }
 }
 
-/// Warns if the list of founders names a node that is no member, and was no founder. The node may have been
-/// founded with another list.
+/// Warns if the list of founders names a node that is no member, and was no founder. Either this list or the
+/// first one is a mistake, and the node cannot tell which.
 fn warn_of_other_founders(id: NodeId, founders: &BTreeSet<NodeId>, storage: &DiskStorage) {
     let members: BTreeSet<NodeId> = storage.recovered().log.configuration().members().collect();
     let is_known = |id: &NodeId| members.contains(id) || storage.register().is_founder(*id);
@@ -405,9 +407,11 @@ fn warn_of_other_founders(id: NodeId, founders: &BTreeSet<NodeId>, storage: &Dis
     if !founders.iter().all(is_known) && !members.is_empty() {
         tracing::warn!(
             node = %id, members = list(&members), founders = list(founders),
-            "the directory has other members than the list of founders, which only counts at the \
-             first start. If you have not changed the members since then, this node was founded \
-             with another list and belongs to another cluster: start it on a new directory"
+            "the directory has other members than the list of founders. That list counts only at the \
+             first start, so a longer list adds no member. Keep this directory. To grow this cluster, \
+             start each new node on a new directory with `--join`, and run `quorate members add`. \
+             Only if this node has never held data and its first list was wrong, give it a new \
+             directory beside the old one"
         );
     }
 }

@@ -50,7 +50,7 @@ pub struct Salvaged {
 #[derive(Debug, Error)]
 pub enum SalvageError {
     /// There is no node's directory.
-    #[error("{} contains no node", .0.display())]
+    #[error("{} contains no node: check the path and the mount", .0.display())]
     NothingThere(PathBuf),
     /// The directory cannot be opened.
     #[error(transparent)]

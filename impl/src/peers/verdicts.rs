@@ -8,11 +8,12 @@ use super::admission::{AdmissionEvent, Notice, Rejection, Ruling};
 use super::book::{AddressBook, BookState};
 use super::files::{EVIDENCE, HISTORY};
 use super::register::{DirectoryId, NotNoted};
+use crate::runtime::advice::RECOVER;
 
-/// What an operator has to do about a node on an old copy.
+/// What an operator has to do about a node on an old copy. Both that node and its peers log this.
 pub(crate) const REMEDY: &str = "It must not vote, so it takes no part in the cluster. Put back the \
-    directory that it used before the copy, or remove the node from the cluster and add one with a new id \
-    on an empty directory";
+    directory that it used before the copy, and keep both. If that directory is lost, replace the old copy \
+    under a new id, but only while a majority runs with the right data";
 
 impl AddressBook {
     /// Takes a step with the latest register, and wakes all who watch the book.
@@ -42,17 +43,18 @@ impl AddressBook {
                 %node, %peer, had_term = had.term.0, had_entries = had.length.0,
                 has_term = has.term.0, has_entries = has.length.0,
                 "this peer runs on an old copy of its directory: entries or votes that it has \
-                 acknowledged are gone. {REMEDY}"
+                 acknowledged are gone. {REMEDY}. {RECOVER}"
             ),
             Notice::OwnCopy { noticed_by } => error!(
                 %node, noticed_by = noticed_by.map(|id| id.0),
                 "this node runs on an old copy of its directory: entries or votes that it has \
-                 acknowledged are gone. {REMEDY}"
+                 acknowledged are gone. {REMEDY}. {RECOVER}"
             ),
             Notice::Twin(peer) => warn!(
                 %node, %peer,
                 "two processes run under the id of this peer, on copies of one directory. This node \
-                 refuses the later one. Stop it, and give it an id and a directory of its own"
+                 refuses the later one. Stop the process that runs on the copy, and keep both \
+                 directories"
             ),
             Notice::OwnTwin { noticed_by } => error!(
                 %node, %noticed_by,
@@ -93,15 +95,17 @@ impl AddressBook {
         let admission = &self.read().admission;
         if admission.is_old_copy(id) {
             return Some(format!(
-                "node {id} runs on an old copy of its directory: add a node with a new id, on an empty \
-                 directory"
+                "node {id} runs on an old copy of its directory. Check its mount and its path, and \
+                 keep the directory. If this cluster serves the right data, add the node under a new \
+                 id, on a new directory"
             ));
         }
 
         let witness = admission.witness_of_loss(id)?;
         Some(format!(
-            "node {witness} has met node {id} with another data directory, so this id has lost its \
-             votes: add the node under a new id, with an empty directory"
+            "node {witness} has met node {id} with another data directory. Check the mount and the \
+             path at both nodes, and keep all directories. If this cluster serves the right data, add \
+             node {id} under a new id, on a new directory"
         ))
     }
 

@@ -1,5 +1,6 @@
-//! What every other part uses: time, random numbers, limits, and the threads of a process.
+//! What every other part uses: time, random numbers, limits, advice, and the threads of a process.
 
+pub(crate) mod advice;
 pub(crate) mod background;
 pub mod clock;
 pub(crate) mod host;

@@ -104,8 +104,9 @@ pub(crate) async fn warn_of_missing(shared: Arc<TransportState>) {
             let missing: Vec<_> = missing.iter().map(NodeId::to_string).collect();
             tracing::warn!(
                 node = %shared.me.id, missing = missing.join(" "),
-                "the new cluster has not begun: this node waits until the missing founders confirm it. Start \
-                 them with the same list of founders. If one of them refuses this node, the warning \
+                "the new cluster has not begun: this node waits until the missing founders confirm \
+                 it. If this node should have data, check its mount and its path. Otherwise start the \
+                 others with the same list of founders. If one of them refuses this node, the warning \
                  `no connection` gives the reason"
             );
         }

@@ -24,6 +24,7 @@ use super::fault::Fault;
 use super::identity::{ClusterId, Identity, Incarnation};
 use super::wire_error::WireError;
 use crate::disk::DirectoryId;
+use crate::runtime::advice::RECOVER;
 
 /// The first bytes of a greeting.
 pub(crate) const MAGIC: [u8; 8] = *b"QUORATE\n";
@@ -45,7 +46,7 @@ pub enum Objection {
     )]
     WrongNode,
     /// Both nodes have the same id, or the refusing node is connected to another process under the caller's id.
-    #[error("two nodes have the same id: give one of them an id and a directory of its own")]
+    #[error("two nodes have the same id: check their ids and addresses, and keep both directories")]
     SameNode,
     /// The nodes have no version of the protocol in common.
     #[error(
@@ -70,16 +71,13 @@ pub enum Objection {
          none"
     )]
     IsOpen,
-    /// The node has another directory than before. In your own program, [`forget`](crate::disk::forget)
-    /// does what the command in the message does.
+    /// The node has another directory than before. If another server has taken its id by mistake,
+    /// see [`forget`](crate::disk::forget).
     #[error(
-        "this id was used with another data directory before. The refused node's disk was emptied or \
-         replaced, or another server used its id first. A server that has lost its votes must not vote: \
-         remove the refused node's id from the cluster, and add the server again under a new id, with an \
-         empty directory. If a majority of the members lost their disks, the members cannot be changed: \
-         put an old disk back, or found a new cluster, under a new name, with the data of a node that \
-         still has it. If this id never had another directory, stop the refusing node and make it forget \
-         the id (`quorate forget ID --data DIRECTORY`)"
+        "this id was used with another data directory before. Either side may have the right data, so \
+         keep all directories, and first check the mount and the path at every node. If the refused \
+         node has really lost its disk, add the server again under a new id, but only while a \
+         majority runs with the right data. {RECOVER}"
     )]
     OtherDirectory,
     /// This node could not save the other node's directory.
@@ -102,9 +100,11 @@ pub enum Objection {
     NotMet,
     /// The nodes were first started with different lists of founders, or with different states.
     #[error(
-        "the nodes were first started with different lists of founders or with different data, or one of \
-         them was started to join. Stop the node that was started wrongly, remove its directory, and \
-         start it like the others"
+        "the nodes were first started with different lists of founders or with different data, or one \
+         of them was started to join. Check the mounts and the paths, and keep all directories. A \
+         node that has held data stays on its directory. If a node was started wrongly and has never \
+         held data, give it a new directory beside the old one. Let it join a cluster that has begun \
+         (`--join`, then `quorate members add`), or else start it like the other founders"
     )]
     OtherFounders,
     /// The new cluster has not begun yet.

@@ -67,14 +67,14 @@ async fn a_directory_of_another_node_or_cluster_is_refused_with_advice() {
     let other_cluster = DiskOptions { cluster: 7, ..options() };
     assert_eq!(
         refusal(&disk, other_cluster),
-        "DIR belongs to cluster 000000000000c105, not to 0000000000000007: choose the right \
-         directory for this node"
+        "DIR belongs to cluster 000000000000c105, not to 0000000000000007: check the path, and use \
+         the cluster of this node's first start. Keep the directory"
     );
     let other_node = DiskOptions { node: NodeId(2), ..options() };
     assert_eq!(
         refusal(&disk, other_node),
-        "DIR belongs to node 1, not to node 2: start node 1 on it, or choose another \
-         directory for node 2"
+        "DIR belongs to node 1, not to node 2: check the id, the path and the mount. Keep the \
+         directory for node 1"
     );
 }
 

@@ -26,7 +26,7 @@ impl Readmit {
         let Readmit { node: id, yes, target } = self;
         if !yes {
             return Err(format!(
-                "node {id} was not readmitted. {RISK} Replace the node, or add --yes to accept the risk"
+                "node {id} was not readmitted. {RISK} Run `quorate status` for the other remedies, or add --yes to accept the risk"
             )
             .into());
         }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::backup::{begin, finish, refuse_terminal, report, unwritable_draft};
 use crate::serve::options::SESSIONS;
 use crate::store::{Store, count};
-use crate::{CommandError, logging};
+use crate::{CommandError, advice, logging};
 
 /// Saves the data of one stopped node, after a majority of the nodes was lost for good
 #[derive(Args, Debug)]
@@ -59,7 +59,7 @@ start it, and nothing is lost.
   * If several nodes are left, recover each of them into a file of its own. Keep the file of the highest
     term, and among those the one of the highest index. Leave out old copies of a directory.
   * Never start the old nodes again. Start a new cluster with new directories and another --cluster
-    name, and load the file with `quorate restore`.
+    name, and load the file with `quorate restore`. Keep the old directories until it serves the right data.
 ";
 
 const OLD_COPY: &str = "\
@@ -78,14 +78,20 @@ impl Recover {
         let store = Store::default();
         let directory = data.join("node");
         let cluster = ClusterId::new(cluster)?;
-        let salvage = Salvage { directory, cluster, id: NodeId(id), sessions: SESSIONS };
+        let salvage =
+            Salvage { directory, cluster: cluster.clone(), id: NodeId(id), sessions: SESSIONS };
         let mut draft = begin(&file, keep_existing)?;
-        let Salvaged { last, damage, is_old_copy, .. } = salvage.read_intact(store.clone()).await?;
+
+        let salvaged = salvage.read_intact(store.clone()).await;
+        let Salvaged { last, damage, is_old_copy, .. } =
+            salvaged.map_err(|error| advice::for_recover(error, &cluster))?;
 
         match damage {
             Some(damage) if intact_part => logging::say(&format!("{damage}\n")),
             Some(damage) => {
-                return Err(format!("{damage}. Add --intact-part to save that part").into());
+                let remedy =
+                    "Add --intact-part to save that part, which can lack acknowledged writes";
+                return Err(format!("{damage}. {remedy}").into());
             }
             None => {}
         }

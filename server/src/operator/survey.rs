@@ -46,7 +46,7 @@ impl<'a> Survey<'a> {
             let remedy = self.remedy_for_old_copy(*id);
             lines.push(format!(
                 "node {id} runs on an old copy of its directory: entries or votes that it has acknowledged \
-                 are gone. Put back the directory that it used before the copy, or {remedy}\n\
+                 are gone. Keep the copy. Put back the directory that it used before the copy, or {remedy}\n\
                  If it never ran on a copy or a restored volume: quorate readmit {id} --admin ITS-ADDRESS"
             ));
         }
@@ -81,7 +81,8 @@ impl<'a> Survey<'a> {
         } else if self.is_quorum(|_| true) {
             "start the other members: only a majority can replace it".to_owned()
         } else {
-            "run `quorate recover` at a node that is no old copy: no majority is left to replace it"
+            "run `quorate recover` at a node that is no old copy: no majority is left to replace it. \
+             Recovery can lose writes"
                 .to_owned()
         }
     }
@@ -91,7 +92,7 @@ impl<'a> Survey<'a> {
             "It waits for another member to send one"
         } else {
             "No member that answers has one. Start one that has, or else stop the nodes and run \
-             `quorate recover --intact-part` at each"
+             `quorate recover --intact-part` at each, which can lose writes"
         }
     }
 
@@ -161,7 +162,7 @@ impl<'a> Survey<'a> {
             let absent = joined(voters.iter().filter(|id| !runs(**id)), " or node ");
             return Some(format!(
                 "Writes and further changes wait for a majority of the voters {all}: start node {absent}. \
-                 If no majority can return, use `quorate recover`."
+                 If no majority can return, use `quorate recover`, which can lose writes."
             ));
         }
 

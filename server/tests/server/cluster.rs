@@ -154,6 +154,10 @@ impl Cluster {
         *after.nth(1).expect("the node has this option") = value.to_owned();
     }
 
+    pub(crate) fn remove_flag(&mut self, id: u64, flag: &str) {
+        self.node(id).arguments.retain(|it| it != flag);
+    }
+
     fn node(&mut self, id: u64) -> &mut Node {
         self.nodes.get_mut(&id).expect("the node exists")
     }
@@ -401,6 +405,14 @@ fn all_of(output: Option<impl Read>) -> String {
 pub(crate) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|it| it.join(program).exists())
+}
+
+/// The words before a command that make it obey the permissions of files, which root would ignore.
+pub(crate) fn without_privileges() -> Option<&'static str> {
+    if !rustix::process::geteuid().is_root() {
+        return Some("env");
+    }
+    has("setpriv", "util-linux").then_some("setpriv --bounding-set=-all --inh-caps=-all")
 }
 
 /// Whether a program is installed. If not, says what is skipped.

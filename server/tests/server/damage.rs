@@ -21,7 +21,7 @@ pub(crate) fn recover(cluster: &Cluster, id: u64, name: &str, flags: &[&str]) ->
 }
 
 /// A cluster with the keys 0 to 2 in its snapshots, and 3 to 5 after them.
-fn filled(name: &str, ids: &[u64]) -> Cluster {
+pub(crate) fn filled(name: &str, ids: &[u64]) -> Cluster {
     let cluster = Cluster::found(name, ids);
     for key in 0..6 {
         let reply = Client::new(cluster.port(1)).insist(&format!("SET {key} value-{key}"));
@@ -34,7 +34,7 @@ fn filled(name: &str, ids: &[u64]) -> Cluster {
     cluster
 }
 
-fn has_all_keys(cluster: &Cluster, id: u64) {
+pub(crate) fn has_all_keys(cluster: &Cluster, id: u64) {
     cluster.wait_until_ready(id);
     for key in 0..6 {
         let reply = Client::new(cluster.port(id)).insist(&format!("GET {key}"));
@@ -103,7 +103,7 @@ fn stopped(name: &str) -> (Cluster, PathBuf) {
 }
 
 /// Starts node 1, and returns the last line with which it fails.
-fn refusal(cluster: &mut Cluster) -> String {
+pub(crate) fn refusal(cluster: &mut Cluster) -> String {
     cluster.start(1);
     assert!(!cluster.ends(1));
     cluster.log(1).lines().last().expect("the node says why").to_owned()
@@ -146,7 +146,7 @@ fn recover_saves_an_intact_snapshot_and_the_intact_entries_after_it() {
         let (is_saved, said) = recover(&cluster, 1, "remains", &["--intact-part"]);
         let is_right = match keys {
             Some(keys) => is_saved && said.starts_with(&format!("Saved {keys} keys")),
-            None => !is_saved,
+            None => !is_saved && said.contains("Keep the directory") && !said.contains("new id"),
         };
         wrong.extend(
             (!is_right || !said.contains("is damaged")).then(|| format!("{harms:?}: {said}")),
@@ -162,6 +162,33 @@ fn a_missing_identity_is_damage_and_no_foreign_directory() {
     let said = refusal(&mut cluster);
     assert!(said.contains("identity is damaged: it is missing"), "{said}");
     assert!(said.contains("Keep the directory"), "{said}");
+}
+
+#[test]
+fn the_only_node_that_has_lost_a_file_is_told_to_recover_and_keeps_its_keys() {
+    let (mut cluster, whole) = stopped("lonely");
+
+    for part in ["identity", "register", "log/mark", "chunk", "list"] {
+        copy(&whole, &cluster.directory(1));
+        harm(&cluster, 1, part, Harm::Remove);
+
+        let said = refusal(&mut cluster);
+        for remedy in
+            ["Keep the directory", "only while a majority", "`quorate recover`", "lose writes"]
+        {
+            assert!(said.contains(remedy), "{part}: {said}");
+        }
+
+        let (is_saved, said) = recover(&cluster, 1, "lonely", &[]);
+        if !is_saved {
+            assert!(said.contains("Add --intact-part") && !said.contains("new id"), "{said}");
+            assert!(recover(&cluster, 1, "lonely", &["--intact-part"]).0, "{part}");
+        }
+
+        let new = Cluster::found("successor", &[1]);
+        new.operate(1, &["restore", text(&cluster.folder.path().join("recovered"))]);
+        has_all_keys(&new, 1);
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use tempfile::TempDir;
 use yaml_rust2::{Yaml, YamlLoader};
 
-use crate::cluster::{Process, QUORATE, eventually, has};
+use crate::cluster::{Process, QUORATE, eventually, has, without_privileges};
 use crate::page::{Example, examples, is_as_shown};
 
 const NAMESPACE: &str = "shop";
@@ -99,6 +99,19 @@ fn a_volume_that_is_lost_while_all_pods_are_down_founds_nothing() {
     pods.start(0);
     pods.replace(0, 1);
     assert_eq!(pods.redis(0, &["get", "colour"]), "blue");
+}
+
+#[test]
+fn a_volume_that_the_pod_cannot_enter_is_not_called_empty() {
+    let Some((pods, limited)) = Pods::new().zip(without_privileges()) else { return };
+    let node = pods.volume(0).join("node");
+    fs::create_dir_all(&node).unwrap();
+    pods.shell(&format!("chmod 600 {}", node.display()));
+
+    let mut pod = Command::new("sh");
+    pod.args(["-c", &format!("{limited} quorate-pod serve")]).envs(pods.variables(0));
+    let said = String::from_utf8(pod.output().unwrap().stderr).unwrap();
+    assert!(said.contains("Permission denied. Keep the volume"), "{said}");
 }
 
 #[test]

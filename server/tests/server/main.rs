@@ -23,6 +23,7 @@ mod load;
 mod members;
 mod memory;
 mod messages;
+mod mistakes;
 mod operating;
 mod operations;
 mod page;

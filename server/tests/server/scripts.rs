@@ -307,3 +307,28 @@ fn the_lock_of_the_manual_gives_each_holder_a_higher_token() {
     ]);
     assert_eq!(take(&mut client), ":3\r\n");
 }
+
+#[test]
+fn the_update_of_the_manual_runs_once_although_it_is_sent_again() {
+    let page = include_str!("../../../docs/operate/clients.md");
+    let script =
+        page.split("```").find_map(|it| it.strip_prefix("lua\n")).expect("the page has it");
+    let cluster = Cluster::found("resending", &[1]);
+    let mut client = Client::new(cluster.port(1));
+
+    client.check(&[("SET count 1 IFEQ 0", "$-1"), ("SET count 0 NX", "+OK")]);
+    for (request, reply) in [
+        ("request:a 0 1", ":1\r\n"),
+        ("request:b 0 1", ":0\r\n"),
+        ("request:b 1 2", ":1\r\n"),
+        // The first request arrives again, after another client's update.
+        ("request:a 0 1", ":1\r\n"),
+    ] {
+        assert_eq!(
+            client.eval_patiently(script, &format!("2 count {request}")),
+            reply,
+            "{request}"
+        );
+    }
+    assert_eq!(client.insist("GET count"), "$1\r\n2\r\n");
+}

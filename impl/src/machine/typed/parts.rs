@@ -38,7 +38,7 @@ impl TypedParts {
     /// For a start without a snapshot. The node would serve data that neither its disk nor its peers have.
     pub(crate) fn check_unused(self) -> Result<(), String> {
         let why = "this `TypedMachine` already holds data. Use a new one. To begin a new cluster with \
-                   that data, call `Builder::found_from_machine`, with an empty directory";
+                   that data, call `Builder::found_from_machine`, with a new directory";
         if self.is_used { Err(why.to_owned()) } else { Ok(()) }
     }
 

@@ -1,0 +1,224 @@
+//! An operator makes an ordinary mistake, obeys the message, and loses no key. `damage.rs` has lost files.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::client::Client;
+use crate::cluster::{Cluster, QUORATE, eventually, text, without_privileges};
+use crate::damage::{filled, has_all_keys, recover, refusal};
+
+const ALL: [u64; 3] = [1, 2, 3];
+
+/// Waits until the node logs a line with this symptom.
+fn logged(cluster: &Cluster, id: u64, symptom: &str) -> String {
+    eventually(&format!("node {id} logs `{symptom}`"), || {
+        cluster.log(id).lines().find(|line| line.contains(symptom)).map(str::to_owned)
+    })
+}
+
+/// The message has these remedies in this order, and advises no deletion.
+#[track_caller]
+fn assert_advises(message: &str, remedies: &[&str]) {
+    let mut rest = message;
+    for remedy in remedies {
+        let Some((_, after)) = rest.split_once(remedy) else { panic!("{remedy}: {message}") };
+        rest = after;
+    }
+
+    for harm in ["remove", "delete", "empty directory", "forget"] {
+        assert!(!message.to_lowercase().contains(harm), "{harm}: {message}");
+    }
+}
+
+fn use_new_directory(cluster: &mut Cluster, id: u64) {
+    let beside = cluster.directory(id).with_extension("new");
+    cluster.set_argument(id, "--data", text(&beside));
+}
+
+fn set(cluster: &Cluster, id: u64, key: &str) {
+    assert_eq!(Client::new(cluster.port(id)).insist(&format!("SET {key} 1")), "+OK\r\n");
+}
+
+fn has_key(cluster: &Cluster, id: u64, key: &str) -> bool {
+    Client::new(cluster.port(id)).insist(&format!("GET {key}")) == "$1\r\n1\r\n"
+}
+
+#[test]
+fn after_a_longer_list_of_members_the_new_nodes_join() {
+    let mut cluster = filled("longer", &[1]);
+    cluster.stop(1);
+
+    let added = [2, 3].map(|id| cluster.plan(id));
+    for id in ALL {
+        cluster.set_argument(id, "--members", &cluster.members());
+        cluster.remove_flag(id, "--join");
+        cluster.start(id);
+    }
+
+    assert_advises(
+        &logged(&cluster, 1, "other members than the list of founders"),
+        &["adds no member", "Keep this directory", "new directory with `--join`", "members add"],
+    );
+    for id in ALL {
+        assert_advises(
+            &logged(&cluster, id, "different lists of founders"),
+            &["keep all directories", "never held data", "new directory", "--join", "members add"],
+        );
+    }
+
+    for id in [2, 3] {
+        cluster.kill(id);
+        use_new_directory(&mut cluster, id);
+        cluster.add_arguments(id, &["--join"]);
+        cluster.start(id);
+    }
+    cluster.operate(1, &["members", "add", &added[0], &added[1]]);
+    ALL.into_iter().for_each(|id| has_all_keys(&cluster, id));
+}
+
+#[test]
+fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
+    for flag in ["--members", "--cluster"] {
+        let mut cluster = Cluster::plan_founding("right", &ALL);
+        let members = cluster.members();
+        let (wrong, right, refused, corrected) = match flag {
+            "--members" => {
+                (members.split(',').next().unwrap(), &*members, "different lists", "other members")
+            }
+            _ => ("wrong", "right", "different clusters", "does not belong to cluster"),
+        };
+
+        cluster.set_argument(1, flag, wrong);
+        ALL.into_iter().for_each(|id| cluster.start(id));
+        ALL.into_iter().for_each(|id| drop(logged(&cluster, id, refused)));
+
+        // The right flag alone does not help.
+        cluster.kill(1);
+        cluster.set_argument(1, flag, right);
+        cluster.start(1);
+        assert_advises(
+            &logged(&cluster, 1, corrected),
+            &["never held data", "new directory beside"],
+        );
+
+        cluster.kill(1);
+        use_new_directory(&mut cluster, 1);
+        cluster.start(1);
+        ALL.into_iter().for_each(|id| cluster.wait_until_ready(id));
+        set(&cluster, 1, "founded");
+        assert!(has_key(&cluster, 3, "founded"));
+    }
+}
+
+#[test]
+fn after_a_start_without_the_volumes_each_node_gets_its_volume_back() {
+    const SYMPTOM: &str = "this id was used with another data directory";
+
+    fn mount(cluster: &mut Cluster, id: u64) {
+        let path = cluster.directory(id);
+        cluster.kill(id);
+        fs::rename(&path, path.with_extension("meanwhile")).unwrap();
+        fs::rename(path.with_extension("volume"), &path).unwrap();
+        cluster.start(id);
+    }
+
+    let mut cluster = filled("unmounted", &ALL);
+    for id in ALL {
+        cluster.kill(id);
+        fs::rename(cluster.directory(id), cluster.directory(id).with_extension("volume")).unwrap();
+    }
+    cluster.start_all();
+    set(&cluster, 1, "meanwhile");
+
+    // The only node with the data is now a minority.
+    mount(&mut cluster, 1);
+    let status = eventually("the status names the refusal", || {
+        let printed = cluster.command(2, &["status"]).output().ok()?.stdout;
+        String::from_utf8(printed).ok().filter(|it| it.contains(SYMPTOM))
+    });
+    for message in [status, logged(&cluster, 1, SYMPTOM), logged(&cluster, 2, SYMPTOM)] {
+        assert_advises(
+            &message,
+            &[
+                "keep all directories",
+                "the mount and the path at every node",
+                "new id",
+                "right data",
+            ],
+        );
+    }
+
+    let backup = cluster.folder.path().join("meanwhile.backup");
+    cluster.operate(2, &["backup", text(&backup)]);
+    mount(&mut cluster, 2);
+    mount(&mut cluster, 3);
+    ALL.into_iter().for_each(|id| has_all_keys(&cluster, id));
+
+    assert!(!has_key(&cluster, 1, "meanwhile"));
+    cluster.operate(1, &["restore", text(&backup), "--overwrite"]);
+    assert!(has_key(&cluster, 1, "meanwhile"));
+    has_all_keys(&cluster, 1);
+}
+
+fn chmod(mode: &str, path: &Path) {
+    // Depth first, because a user cannot enter a folder that has lost its `x`.
+    let changed =
+        Command::new("find").arg(path).args(["-depth", "-exec", "chmod", mode, "{}", ";"]).status();
+    assert!(changed.unwrap().success());
+}
+
+#[test]
+fn a_directory_without_permissions_is_neither_foreign_nor_damaged() {
+    const REMEDY: [&str; 2] = ["Permission denied", "chmod -R u+rwX"];
+
+    let Some(limited) = without_privileges() else { return };
+    let mut cluster = filled("denied", &[1]);
+    cluster.set_shell(1, &format!("set -- {limited} \"$@\""));
+    let data = cluster.directory(1);
+
+    for part in ["node", "node/log", "node/states"] {
+        cluster.stop(1);
+        chmod("600", &data.join(part));
+
+        let mut recover = Command::new("env");
+        recover.args(limited.split(' ')).args([QUORATE, "recover", "-", "--yes", "--intact-part"]);
+        recover.args(["--id=1", "--cluster=denied", "--data"]).arg(&data);
+        let of_recover = String::from_utf8(recover.output().unwrap().stderr).unwrap();
+
+        for message in [refusal(&mut cluster), of_recover] {
+            assert_advises(&message, &REMEDY);
+            assert!(!message.contains("new id"), "{message}");
+        }
+
+        assert!(Command::new("chmod").args(["-R", "u+rwX"]).arg(&data).status().unwrap().success());
+        cluster.start(1);
+        has_all_keys(&cluster, 1);
+    }
+}
+
+#[test]
+fn after_a_later_name_the_nodes_use_the_name_of_their_first_start() {
+    let mut cluster = filled("quorate", &ALL);
+    ALL.into_iter().for_each(|id| cluster.kill(id));
+
+    for id in ALL {
+        cluster.set_argument(id, "--cluster", "shop");
+        cluster.start(id);
+        assert!(!cluster.ends(id));
+
+        let said = logged(&cluster, id, "does not belong to cluster shop");
+        assert_advises(
+            &said,
+            &["name of this node's first start", "Keep the directory", "`quorate`"],
+        );
+        cluster.set_argument(id, "--cluster", "quorate");
+    }
+
+    let (is_saved, said) = recover(&cluster, 1, "shop", &[]);
+    assert!(!is_saved);
+    assert_advises(&said, &["does not belong to cluster shop", "first start", "`quorate`"]);
+
+    cluster.start_all();
+    ALL.into_iter().for_each(|id| has_all_keys(&cluster, id));
+}
