@@ -1,4 +1,6 @@
-//! Adapts the library's errors about a data directory to the server's flags and commands.
+//! Adds to errors about stored data what only the operator's command knows: its flags, and its purpose.
+
+use std::path::Path;
 
 use quorate::disk::OpenError;
 use quorate::tcp::ClusterId;
@@ -7,12 +9,22 @@ use quorate::{NodeError, SalvageError, StartError};
 use crate::CommandError;
 
 /// A directory stores only a hash of the name, so an error cannot give the right one.
-const DEFAULT_NAME: &str = "If the first start had no --cluster, the name is `quorate`";
+fn other_cluster(directory: &Path, cluster: &ClusterId) -> String {
+    format!(
+        "{} does not belong to cluster {cluster}: check --data, and give --cluster the name of this \
+         node's first start. If that start had no --cluster, the name is `quorate`",
+        directory.display()
+    )
+}
 
 /// Why `serve` cannot open its node.
 pub(crate) fn for_serve(error: NodeError) -> CommandError {
     match error {
-        NodeError::OtherCluster { .. } => format!("{error}. {DEFAULT_NAME}").into(),
+        NodeError::OtherCluster { directory, cluster } => format!(
+            "{}. Keep the directory, because only a backup moves its data to another name. A node that \
+             has never held data can take a new directory beside the old one",
+            other_cluster(&directory, &cluster)
+        ).into(),
         error => error.into(),
     }
 }
@@ -23,11 +35,9 @@ pub(crate) fn for_recover(error: SalvageError, cluster: &ClusterId) -> CommandEr
         If that does not help, recover another node, or restore a backup";
 
     let text = match error {
-        SalvageError::Directory(OpenError::OtherCluster { path, .. }) => format!(
-            "{} does not belong to cluster {cluster}: check --data, and give --cluster the name of the \
-             node's first start. {DEFAULT_NAME}",
-            path.display()
-        ),
+        SalvageError::Directory(OpenError::OtherCluster { path, .. }) => {
+            other_cluster(&path, cluster)
+        }
         SalvageError::Directory(OpenError::Damaged { path, what }) => {
             format!("{} is damaged: {what}. {ELSEWHERE}", path.display())
         }
@@ -37,4 +47,12 @@ pub(crate) fn for_recover(error: SalvageError, cluster: &ClusterId) -> CommandEr
         error => return error.into(),
     };
     text.into()
+}
+
+/// Why `restore` has failed. The store's refusal is a replicated answer, so its words cannot change.
+pub(crate) fn for_restore(error: CommandError) -> CommandError {
+    if !error.to_string().ends_with("use --overwrite") {
+        return error;
+    }
+    format!("{error}. That flag also replaces newer values, so first back up this cluster into another file").into()
 }

@@ -21,7 +21,7 @@ use crate::files::{
     DraftFile, blame_temporary_folder, is_dash_on_terminal, is_standard_output, temporary,
 };
 use crate::store::{backup, count};
-use crate::{CommandError, logging};
+use crate::{CommandError, advice, logging};
 
 /// Saves all keys to a file, while the cluster works
 #[derive(Args, Debug)]
@@ -99,7 +99,8 @@ impl Restore {
 
         let path = if overwrite { "/restore?overwrite" } else { "/restore" };
         let restore = async { client.post(path, stream::body(send)).await };
-        let restored: Restored = client.supervise("Restoring", restore).await?;
+        let restored: Restored =
+            client.supervise("Restoring", restore).await.map_err(advice::for_restore)?;
         show(&target, &restored, || format!("Restored {}.", count(restored.keys)))
     }
 }

@@ -51,15 +51,17 @@ struct RecoveryResult {
 }
 
 const WARNING: &str = "\
-Use this only if a majority of the nodes is lost for good. As long as a majority can be started again,
-start it, and nothing is lost.
+This command changes nothing in the directory. Build a new cluster from its file only if a majority of
+the nodes is lost for good. As long as a majority can be started again, start it, and nothing is lost.
 
   * Writes that were acknowledged may be missing: those that this node had not received.
   * Writes that were never acknowledged may be included.
-  * If several nodes are left, recover each of them into a file of its own. Keep the file of the highest
-    term, and among those the one of the highest index. Leave out old copies of a directory.
-  * Never start the old nodes again. Start a new cluster with new directories and another --cluster
-    name, and load the file with `quorate restore`. Keep the old directories until it serves the right data.
+  * If several nodes are left, recover each of them into a file of its own. Choose the file whose last
+    entry has the highest term, and then the highest number. Leave out old copies of a directory, and
+    nodes that have started without their volumes.
+  * Start the new cluster with new directories and another --cluster name, and load the file with
+    `quorate restore`. From then on, never start the old nodes. Keep their directories until the new
+    cluster serves the right data.
 ";
 
 const OLD_COPY: &str = "\

@@ -49,6 +49,7 @@ impl StatusCommand {
 fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
     let survey = Survey::of(rows);
     let mut lines = vec![table(rows, &survey)];
+    lines.extend(survey.unapplied());
     lines.extend(absences(rows));
     lines.extend(survey.losses());
     lines.extend(survey.links());
@@ -152,6 +153,23 @@ mod tests {
         };
         let rows = [1, 2].map(|id| (id, MemberReport::Node(Box::new(report(id)))));
         text(&rows.into()).lines().last().expect("the table has lines").to_owned()
+    }
+
+    #[test]
+    fn only_a_node_that_waits_for_a_leader_may_have_more_keys() {
+        let warns = |role: &str, applied| {
+            let node = NodeReport {
+                id: 1,
+                role: role.to_owned(),
+                last: 9,
+                applied,
+                ..NodeReport::default()
+            };
+            text(&[(1, MemberReport::Node(Box::new(node)))].into()).contains("may have more keys")
+        };
+
+        assert!(warns("pre-candidate", 0));
+        assert!(!warns("pre-candidate", 9) && !warns("leader", 8));
     }
 
     #[test]

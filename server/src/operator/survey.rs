@@ -39,6 +39,16 @@ impl<'a> Survey<'a> {
         follower.silent_seconds.map(|_| follower.matched)
     }
 
+    /// After a restart without a leader, a node with all data can show 0 keys, and pass for an empty one.
+    pub(super) fn unapplied(&self) -> Vec<String> {
+        let waiting =
+            self.nodes.iter().filter(|node| self.leader.is_none() && node.applied < node.last);
+        let why = "it needs a leader to apply its log";
+        waiting
+            .map(|node| format!("node {} may have more keys than shown: {why}", node.id))
+            .collect()
+    }
+
     /// Names the nodes that have lost data or cannot commit, and what helps.
     pub(super) fn losses(&self) -> Vec<String> {
         let mut lines = Vec::new();

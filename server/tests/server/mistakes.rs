@@ -156,6 +156,11 @@ fn after_a_start_without_the_volumes_each_node_gets_its_volume_back() {
     ALL.into_iter().for_each(|id| has_all_keys(&cluster, id));
 
     assert!(!has_key(&cluster, 1, "meanwhile"));
+    let refused = eventually("the cluster refuses the restore", || {
+        cluster.quorate(1, &["restore", text(&backup)]).err().filter(|it| it.contains("6 keys"))
+    });
+    assert_advises(&refused, &["--overwrite", "replaces newer values", "back up"]);
+
     cluster.operate(1, &["restore", text(&backup), "--overwrite"]);
     assert!(has_key(&cluster, 1, "meanwhile"));
     has_all_keys(&cluster, 1);
@@ -210,7 +215,7 @@ fn after_a_later_name_the_nodes_use_the_name_of_their_first_start() {
         let said = logged(&cluster, id, "does not belong to cluster shop");
         assert_advises(
             &said,
-            &["name of this node's first start", "Keep the directory", "`quorate`"],
+            &["name of this node's first start", "`quorate`", "Keep the directory"],
         );
         cluster.set_argument(id, "--cluster", "quorate");
     }
