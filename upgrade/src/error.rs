@@ -19,7 +19,7 @@ pub(crate) enum UpgradeError {
     #[error("{} has format {found}, which this command does not know: use the command of a newer release, or the program that wrote the directory", .path.display())]
     UnknownFormat { path: PathBuf, found: u64 },
     #[error(
-        "`{file}` is damaged: {what}. The directory is unchanged. Keep it, and check its disk and its mount. Then upgrade the other nodes. Replace this node under a new id only while a majority runs with the right data. Otherwise recover the data of an upgraded node with `Salvage`, which can lose writes"
+        "`{file}` is damaged: {what}. The directory is unchanged. Keep it, and check its disk and its mount. Then upgrade the other nodes. Replace this node under a new id only while a majority runs with the right data. Otherwise recover the data of an upgraded node (`quorate recover`, or `Salvage`), or restore a backup. Both can lose writes"
     )]
     Damaged { file: &'static str, what: String },
     #[error(

@@ -85,7 +85,7 @@ impl Handle {
 
     /// The members that this node has found to run on an old copy of their directories. They have lost
     /// entries or votes that they acknowledged, so they take no part in the cluster. Put the present
-    /// directory back, or replace such a member under a new id.
+    /// directory back, and keep the copy. A new id helps only while a majority runs with the right data.
     ///
     /// If this node is among them, it refuses commands and linearizable reads at once. With a transport of
     /// your own, only the leader that got the acknowledgements notices an old copy.

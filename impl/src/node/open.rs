@@ -92,7 +92,7 @@ pub enum NodeError {
     #[error(
         "{} does not belong to cluster {cluster}: check the path, and use the cluster name of this \
          node's first start. Keep the directory, because only a backup moves its data to another \
-         name. A node that has never held data can take a new directory beside the old one",
+         name. A node that has never held data can take a new directory on the same volume",
         .directory.display()
     )]
     OtherCluster {
@@ -411,7 +411,7 @@ fn warn_of_other_founders(id: NodeId, founders: &BTreeSet<NodeId>, storage: &Dis
              first start, so a longer list adds no member. Keep this directory. To grow this cluster, \
              start each new node on a new directory with `--join`, and run `quorate members add`. \
              Only if this node has never held data and its first list was wrong, give it a new \
-             directory beside the old one"
+             directory on the same volume"
         );
     }
 }

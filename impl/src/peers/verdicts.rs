@@ -53,7 +53,7 @@ impl AddressBook {
             Notice::Twin(peer) => warn!(
                 %node, %peer,
                 "two processes run under the id of this peer, on copies of one directory. This node \
-                 refuses the later one. Stop the process that runs on the copy, and keep both \
+                 refuses the later one. Stop the one that was started by mistake, and keep both \
                  directories"
             ),
             Notice::OwnTwin { noticed_by } => error!(

@@ -6,4 +6,5 @@ pub(crate) const REPLACE: &str = "If that does not help, replace this node under
 
 /// Follows the advice to use a new id, because the same error may appear at every node.
 pub(crate) const RECOVER: &str = "If no such majority can start, recover the data into a new cluster \
-    (`quorate recover`, or the library's `Salvage`), or restore a backup. Both can lose writes";
+    (`quorate recover`, or the library's `Salvage::read_intact`), or restore a backup. \
+    Both can lose writes";

@@ -46,7 +46,10 @@ pub enum Objection {
     )]
     WrongNode,
     /// Both nodes have the same id, or the refusing node is connected to another process under the caller's id.
-    #[error("two nodes have the same id: check their ids and addresses, and keep both directories")]
+    #[error(
+        "two nodes have the same id: check their ids and addresses. Stop the one that was started by \
+         mistake, and keep both directories"
+    )]
     SameNode,
     /// The nodes have no version of the protocol in common.
     #[error(
@@ -103,7 +106,7 @@ pub enum Objection {
         "the nodes were first started with different lists of founders or with different data, or one \
          of them was started to join. Check the mounts and the paths, and keep all directories. A \
          node that has held data stays on its directory. If a node was started wrongly and has never \
-         held data, give it a new directory beside the old one. Let it join a cluster that has begun \
+         held data, give it a new directory on the same volume. Let it join a cluster that has begun \
          (`--join`, then `quorate members add`), or else start it like the other founders"
     )]
     OtherFounders,

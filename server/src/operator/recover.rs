@@ -58,7 +58,7 @@ the nodes is lost for good. As long as a majority can be started again, start it
   * Writes that were never acknowledged may be included.
   * If several nodes are left, recover each of them into a file of its own. Choose the file whose last
     entry has the highest term, and then the highest number. Leave out old copies of a directory, and
-    nodes that have started without their volumes.
+    directories that nodes created while their volumes were missing. Keep all files.
   * Start the new cluster with new directories and another --cluster name, and load the file with
     `quorate restore`. From then on, never start the old nodes. Keep their directories until the new
     cluster serves the right data.

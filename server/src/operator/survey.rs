@@ -87,7 +87,10 @@ impl<'a> Survey<'a> {
     fn remedy_for_old_copy(&self, id: u64) -> String {
         let serves = |id| self.nodes.iter().any(|node| node.id == id && self.has_data(node));
         if self.is_quorum(serves) {
-            format!("replace it under a new id: quorate members replace {id} ID=HOST:PORT")
+            format!(
+                "check that the others serve the right data, and replace it under a new id: \
+                 quorate members replace {id} ID=HOST:PORT"
+            )
         } else if self.is_quorum(|_| true) {
             "start the other members: only a majority can replace it".to_owned()
         } else {

@@ -412,7 +412,15 @@ pub(crate) fn without_privileges() -> Option<&'static str> {
     if !rustix::process::geteuid().is_root() {
         return Some("env");
     }
-    has("setpriv", "util-linux").then_some("setpriv --bounding-set=-all --inh-caps=-all")
+
+    // Without its privileges, root may not reach a program in another user's home.
+    let words = "setpriv --bounding-set=-all --inh-caps=-all";
+    let tried = Command::new("env").args(words.split(' ')).args(["env", QUORATE, "-V"]).output();
+    if !tried.is_ok_and(|it| it.status.success()) {
+        skipped("`setpriv` cannot run the program. Install util-linux, or test as another user");
+        return None;
+    }
+    Some(words)
 }
 
 /// Whether a program is installed. If not, says what is skipped.

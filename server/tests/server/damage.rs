@@ -186,7 +186,8 @@ fn the_only_node_that_has_lost_a_file_is_told_to_recover_and_keeps_its_keys() {
         }
 
         let new = Cluster::found("successor", &[1]);
-        new.operate(1, &["restore", text(&cluster.folder.path().join("recovered"))]);
+        let file = cluster.folder.path().join("recovered");
+        new.operate(1, &["restore", text(&file), "--overwrite"]);
         has_all_keys(&new, 1);
     }
 }

@@ -32,8 +32,8 @@ fn assert_advises(message: &str, remedies: &[&str]) {
 }
 
 fn use_new_directory(cluster: &mut Cluster, id: u64) {
-    let beside = cluster.directory(id).with_extension("new");
-    cluster.set_argument(id, "--data", text(&beside));
+    let new = cluster.directory(id).join("second");
+    cluster.set_argument(id, "--data", text(&new));
 }
 
 fn set(cluster: &Cluster, id: u64, key: &str) {
@@ -99,7 +99,7 @@ fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
         cluster.start(1);
         assert_advises(
             &logged(&cluster, 1, corrected),
-            &["never held data", "new directory beside"],
+            &["never held data", "new directory on the same volume"],
         );
 
         cluster.kill(1);
