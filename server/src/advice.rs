@@ -22,7 +22,7 @@ pub(crate) fn for_serve(error: NodeError) -> CommandError {
     match error {
         NodeError::OtherCluster { directory, cluster } => format!(
             "{}. Keep the directory, because only a backup moves its data to another name. A node that \
-             has never held data can take a new directory on the same volume",
+             has never stored a write can take a new directory on the same volume",
             other_cluster(&directory, &cluster)
         ).into(),
         error => error.into(),

@@ -28,7 +28,8 @@ pub enum ChangeError {
     /// new member has lost its directory.
     #[error(
         "this node does not know node {0}: add its address on every node first, or choose another \
-         node. An id that has lost its directory never returns"
+         node. If node {0} was a member before, check its mount and its path: an id returns only with \
+         its own directory"
     )]
     Unknown(NodeId),
     /// Another change was requested while this one waited for its new voters to catch up.

@@ -74,8 +74,9 @@ impl<M: StateMachine> Sessions<M> {
             (FirstState::UnownedStore, Some(checkpoint)) if !is_released(checkpoint, own) => {
                 "the directory is new, but the state machine's store has a checkpoint. The store \
                  belongs to another node, or this node's directory is missing. Keep the store, and \
-                 check the paths and the mounts. Only a new node needs a new, empty store. To found a \
-                 new cluster on this data, use `Builder::found_from_machine`"
+                 check the paths and the mounts. Only a new node needs a new, empty store. If no \
+                 directory is left, found a new cluster on a copy of the store, with \
+                 `Builder::found_from_machine`. That loses the writes since the store's last commit"
             }
             _ => return self.adopt(source, checkpoint, own, out).map_err(FirstStateError::Machine),
         };

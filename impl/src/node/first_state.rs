@@ -36,8 +36,10 @@ impl Builder {
     /// equal. Members that join later start empty, and get the state from the leader.
     ///
     /// A [durable](crate::DurableState) machine needs this only to take over a store that has belonged to a
-    /// node. That node can then no longer use the store. Like [`Begin::Found`](crate::Begin::Found), this
-    /// counts only when the directory is empty.
+    /// node. Pass a copy, because that node can no longer use the store afterwards. The store lacks the writes
+    /// that only the node's log has: [`Salvage`](crate::Salvage) adds them.
+    ///
+    /// Like [`Begin::Found`](crate::Begin::Found), this counts only when the directory is empty.
     #[must_use]
     pub fn found_from_machine(self) -> Builder {
         Builder { first_state: FirstState::Machine, ..self }

@@ -92,7 +92,7 @@ pub enum NodeError {
     #[error(
         "{} does not belong to cluster {cluster}: check the path, and use the cluster name of this \
          node's first start. Keep the directory, because only a backup moves its data to another \
-         name. A node that has never held data can take a new directory on the same volume",
+         name. A node that has never stored a write can take a new directory on the same volume",
         .directory.display()
     )]
     OtherCluster {
@@ -410,8 +410,8 @@ fn warn_of_other_founders(id: NodeId, founders: &BTreeSet<NodeId>, storage: &Dis
             "the directory has other members than the list of founders. That list counts only at the \
              first start, so a longer list adds no member. Keep this directory. To grow this cluster, \
              start each new node on a new directory with `--join`, and run `quorate members add`. \
-             Only if this node has never held data and its first list was wrong, give it a new \
-             directory on the same volume"
+             Only if this node has never stored a write and its first list was wrong, give it a \
+             new directory on the same volume"
         );
     }
 }

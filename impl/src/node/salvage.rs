@@ -42,7 +42,7 @@ pub struct Salvaged {
     /// The damage that was found. `None` if the snapshot and the whole log are intact.
     pub damage: Option<String>,
     /// Whether a peer has told the node that this directory is an [old copy](crate::Handle::old_copies). Prefer
-    /// any other directory then, whatever its last entry.
+    /// another directory with the cluster's data then, whatever its last entry.
     pub is_old_copy: bool,
 }
 
@@ -73,13 +73,15 @@ impl Salvage {
     /// The result may differ from what clients were told. Writes are missing that this node never
     /// received, although a quorum had acknowledged them. Writes are included that were never
     /// acknowledged. If several nodes are left, use the one whose last entry has the highest term,
-    /// and among those the highest index: it lacks least.
+    /// and among those the highest index: it lacks least. Leave out any directory that a node created
+    /// while its volume was missing. It belongs to a second cluster, even if its term is higher.
     ///
     /// For a [durable](crate::DurableState) machine, pass one on a copy of the node's store. The store is
     /// committed when this returns. From then on it can found a cluster, but the old node refuses it.
     ///
     /// Give the data to a new cluster with another name: see
     /// [`Builder::found_from_machine`](crate::Builder::found_from_machine). The old one must never run again.
+    /// Keep its directories and stores until the new one serves the right data.
     ///
     /// # Errors
     /// [`SalvageError`] says what is wrong with the directory. After damage,

@@ -105,9 +105,9 @@ pub enum Objection {
     #[error(
         "the nodes were first started with different lists of founders or with different data, or one \
          of them was started to join. Check the mounts and the paths, and keep all directories. A \
-         node that has held data stays on its directory. If a node was started wrongly and has never \
-         held data, give it a new directory on the same volume. Let it join a cluster that has begun \
-         (`--join`, then `quorate members add`), or else start it like the other founders"
+         node that has stored writes stays on its directory. If a node was started wrongly and has \
+         never stored a write, give it a new directory on the same volume. Let it join a cluster that \
+         has begun (`--join`, then `quorate members add`), or else start it like the other founders"
     )]
     OtherFounders,
     /// The new cluster has not begun yet.

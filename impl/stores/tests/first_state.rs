@@ -185,7 +185,9 @@ async fn the_store_of_a_stopped_node_founds_a_cluster_only_on_request() {
     let last = node.handle().status().await.expect("the node runs").applied;
     node.shutdown().await;
     let refused = new.try_open((1, builder(1)), old.store(1)).await.expect_err("it has an owner");
-    assert!(refused.to_string().contains("`Builder::found_from_machine`"), "{refused}");
+    for advice in ["a copy of the store", "`Builder::found_from_machine`", "loses the writes"] {
+        assert!(refused.to_string().contains(advice), "{refused}");
+    }
     let node = new.try_open((1, builder(1).found_from_machine()), old.store(1)).await;
     let (node, second) = (node.expect("the store is taken over"), new.open(2).await);
     assert_eq!(node.handle().status().await.expect("the node runs").base.index, last);

@@ -56,7 +56,7 @@ pub(crate) const NOT_CLAIMED: &str = "
 - **Two statements that were published as invariants of Raft, although correct Raft breaks them** (etcd-io/raft#515):
   \"a more up-to-date log is more correct\", and \"a server would still vote for the candidate that it voted for\".
 - **Safety for a server that lost its disk and returns under its old id.** The mutant `AnswersForTheLost` shows the
-  damage. Add the server under a new id.
+  damage. The manual says [what to do after a lost disk](docs/operate/recover.md#a-node-has-lost-its-disk).
 - **That pre-vote stops removed servers.** The promise not to vote protects the leader from them. A removed server that
   cannot hear of its removal campaigns forever.
 - **Founding a cluster from data, and the repair of a lost snapshot.** Neither the proof nor a slice covers them. The one-server checks and the model of snapshots cover the repair.

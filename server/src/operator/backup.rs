@@ -40,7 +40,7 @@ pub(crate) struct Backup {
 pub(crate) struct Restore {
     /// The backup. `-` is the standard input, unless that is a terminal
     file: PathBuf,
-    /// Replaces keys that the cluster has. Its other keys stay
+    /// Replaces keys that the cluster has, even if their values are newer. Its other keys stay
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]

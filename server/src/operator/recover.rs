@@ -61,12 +61,14 @@ the nodes is lost for good. As long as a majority can be started again, start it
     directories that nodes created while their volumes were missing. Keep all files.
   * Start the new cluster with new directories and another --cluster name, and load the file with
     `quorate restore`. From then on, never start the old nodes. Keep their directories until the new
-    cluster serves the right data.
+    cluster serves the right data. Then delete only their folders `node`, because a new directory may
+    lie beside that folder.
 ";
 
 const OLD_COPY: &str = "\
 This directory is an old copy: entries or votes that its node has acknowledged are gone. Prefer the file of
-any node that is no old copy, whatever its term and index.
+any node that is no old copy, whatever its term and index. But leave out directories that nodes created
+while their volumes were missing, and keep all files.
 ";
 
 impl Recover {

@@ -63,7 +63,13 @@ fn after_a_longer_list_of_members_the_new_nodes_join() {
     for id in ALL {
         assert_advises(
             &logged(&cluster, id, "different lists of founders"),
-            &["keep all directories", "never held data", "new directory", "--join", "members add"],
+            &[
+                "keep all directories",
+                "never stored a write",
+                "new directory",
+                "--join",
+                "members add",
+            ],
         );
     }
 
@@ -99,7 +105,7 @@ fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
         cluster.start(1);
         assert_advises(
             &logged(&cluster, 1, corrected),
-            &["never held data", "new directory on the same volume"],
+            &["never stored a write", "new directory on the same volume"],
         );
 
         cluster.kill(1);
