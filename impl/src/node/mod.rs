@@ -81,7 +81,7 @@ fn not_restored(last: Index, why: &str) -> String {
         }
         _ => format!(
             "cannot restore the snapshot up to entry {last}: {why}. Keep the directory, and check the \
-             paths, the mounts and the program's version. {REPLACE}. {RECOVER}"
+             paths, the mounts, the permissions and the program's version. {REPLACE}. {RECOVER}"
         ),
     }
 }

@@ -78,9 +78,10 @@ pub enum Objection {
     /// see [`forget`](crate::disk::forget).
     #[error(
         "this id was used with another data directory before. Either side may have the right data, so \
-         keep all directories, and first check the mount and the path at every node. If the refused \
-         node has really lost its disk, add the server again under a new id, but only while a \
-         majority runs with the right data. {RECOVER}"
+         keep all directories, and first check the mount and the path at every node. Before you correct \
+         them, back up any writes made on wrong directories. If the refused node has really lost its \
+         disk, add the server again under a new id, but only while a majority runs with the right data. \
+         {RECOVER}"
     )]
     OtherDirectory,
     /// This node could not save the other node's directory.

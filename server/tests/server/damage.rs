@@ -51,8 +51,8 @@ enum Harm {
     CutAtValue(u8),
 }
 
-/// Harms a file or a folder. `chunk` and `list` stand for the files of the snapshot.
-fn harm(cluster: &Cluster, id: u64, part: &str, harm: Harm) {
+/// A part is a file or a folder of the node. `chunk` and `list` stand for the files of the snapshot.
+pub(crate) fn paths_of(cluster: &Cluster, id: u64, part: &str) -> Vec<PathBuf> {
     let node = cluster.directory(id).join("node");
     let states = || fs::read_dir(node.join("states")).expect("the folder exists").flatten();
     let paths: Vec<PathBuf> = match part {
@@ -63,7 +63,11 @@ fn harm(cluster: &Cluster, id: u64, part: &str, harm: Harm) {
         _ => vec![node.join(part)],
     };
     assert!(!paths.is_empty(), "there is no {part}");
-    for path in paths {
+    paths
+}
+
+fn harm(cluster: &Cluster, id: u64, part: &str, harm: Harm) {
+    for path in paths_of(cluster, id, part) {
         let mut bytes = fs::read(&path).unwrap_or_default();
         let place = |bytes: &[u8], key: u8| {
             let value = format!("value-{key}");

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, QUORATE, eventually, text, without_privileges};
-use crate::damage::{filled, has_all_keys, recover, refusal};
+use crate::damage::{filled, has_all_keys, paths_of, recover, refusal};
 
 const ALL: [u64; 3] = [1, 2, 3];
 
@@ -149,6 +149,7 @@ fn after_a_start_without_the_volumes_each_node_gets_its_volume_back() {
             &[
                 "keep all directories",
                 "the mount and the path at every node",
+                "back up any writes",
                 "new id",
                 "right data",
             ],
@@ -206,6 +207,22 @@ fn a_directory_without_permissions_is_neither_foreign_nor_damaged() {
         cluster.start(1);
         has_all_keys(&cluster, 1);
     }
+}
+
+#[test]
+fn an_unreadable_chunk_of_the_snapshot_needs_only_its_permissions() {
+    let Some(limited) = without_privileges() else { return };
+    let mut cluster = filled("unreadable", &[1]);
+    cluster.set_shell(1, &format!("set -- {limited} \"$@\""));
+    cluster.stop(1);
+
+    let chunks = paths_of(&cluster, 1, "chunk");
+    chunks.iter().for_each(|chunk| chmod("000", chunk));
+    assert_advises(&refusal(&mut cluster), &["Permission denied", "the permissions", "new id"]);
+
+    chunks.iter().for_each(|chunk| chmod("600", chunk));
+    cluster.start(1);
+    has_all_keys(&cluster, 1);
 }
 
 #[test]
