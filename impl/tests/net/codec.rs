@@ -271,7 +271,7 @@ fn prop_no_message_makes_a_node_panic() {
     let protocol = Protocol { rules: Sound, params };
     let (mut taken, mut refused) = (0, 0);
     for life in 0..200 {
-        let mut g = Gen::new(30);
+        let mut g = Gen::from_size_and_seed(30, life);
         let durable = Durable::genesis(Configuration::of((1..=3).map(NodeId)));
         let moment = |now| Moment { now: Instant(now), draw: now };
         let mut node = protocol.start(NodeId(1), durable, moment(life));

@@ -14,6 +14,7 @@
 //! | `recording` | decides when a saved run is replaced |
 //!
 //! `QUORATE_SCALE=100 cargo test -p quorate-random-runs` tries a hundred times as many runs.
+//! `QUORATE_SEED=2` draws other runs.
 
 mod recording;
 mod search;

@@ -4,7 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 
 use proptest::test_runner::{
-    Config, FileFailurePersistence, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner,
+    Config, FileFailurePersistence, RngAlgorithm, RngSeed, TestCaseError, TestError, TestRng,
+    TestRunner,
 };
 use quorate_lab::simulation::report::tell;
 use quorate_lab::simulation::{
@@ -119,18 +120,25 @@ fn final_state(cluster: ClusterState) -> String {
 
 impl Search {
     /// Requires that every run succeeds: first the earlier failures whose seeds are in
-    /// `regressions`, then new random runs. `QUORATE_SCALE` multiplies their number.
+    /// `regressions`, then random runs. `QUORATE_SCALE` multiplies their number.
+    ///
+    /// The runs are the same every time, unless `QUORATE_SEED` chooses others. Tests demand that
+    /// rare events have happened, and other runs may lack such an event by chance.
     ///
     /// # Panics
-    /// With a report on the shortest failing run.
+    /// With a report on the shortest failing run, or if `QUORATE_SEED` is not a number.
     #[must_use]
     pub fn holds(&self, regressions: &'static str) -> Seen {
         let scale = std::env::var("QUORATE_SCALE").ok().and_then(|text| text.parse().ok());
+        let seed = std::env::var("QUORATE_SEED")
+            .map_or(1, |text| text.parse().expect("QUORATE_SEED is a number"));
+
         let persistence = FileFailurePersistence::Direct(regressions);
         let config = Config {
             cases: self.runs * scale.unwrap_or(1),
             max_shrink_iters: SHRINKING,
             failure_persistence: Some(Box::new(persistence)),
+            rng_seed: RngSeed::Fixed(seed),
             ..Config::default()
         };
         match self.explore(&mut TestRunner::new(config), Shrink::Fully) {

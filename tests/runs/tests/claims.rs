@@ -60,6 +60,16 @@ fn prop_four_servers_keep_every_claim_without_pipelining() {
     assert_eq!(seen.counts.of(Count::Pipelined), 0, "no request leaves before an answer");
 }
 
+/// Otherwise a test could fail by chance, when a rare event is missing from its runs.
+#[test]
+fn a_search_tries_the_same_runs_every_time() {
+    let search = Search { setup: Setup::sound(3, Scenario::Faults), runs: 3, steps: 200..500 };
+    let first = search.holds(REGRESSIONS);
+
+    assert!(first.counts.of(Count::Steps) >= 600);
+    assert_eq!(search.holds(REGRESSIONS), first);
+}
+
 fn hold(servers: usize, scenario: Scenario) -> Seen {
     let setup = Setup::sound(servers, scenario);
     let seen = Search { setup, runs: 60, steps: 500..3500 }.holds(REGRESSIONS);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, TestRunner};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 use quorate_spec::{EntryId, Index, Term};
 
 use super::*;
@@ -210,7 +210,12 @@ fn agrees(mut subject: impl Subject, script: &Script) -> Result<(), TestCaseErro
 }
 
 fn runner() -> TestRunner {
-    TestRunner::new(Config { cases: 2_000, failure_persistence: None, ..Config::default() })
+    TestRunner::new(Config {
+        cases: 2_000,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..Config::default()
+    })
 }
 
 #[test]
