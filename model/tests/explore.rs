@@ -214,10 +214,20 @@ fn a_port_that_is_taken_just_before_listening_is_named() {
 /// address. Returns the printed text and the result of `ask`.
 #[cfg(unix)]
 pub(crate) fn served<T>(arguments: &[&str], ask: impl FnOnce(&str) -> T) -> (String, T) {
+    served_in(".".as_ref(), arguments, ask)
+}
+
+#[cfg(unix)]
+fn served_in<T>(
+    directory: &std::path::Path,
+    arguments: &[&str],
+    ask: impl FnOnce(&str) -> T,
+) -> (String, T) {
     let folder = tempfile::tempdir().expect("a folder");
     let mut child = Command::new(env!("CARGO_BIN_EXE_quorate-model"))
         .args(["explore", "--address", "localhost:0"])
         .args(arguments)
+        .current_dir(directory)
         .env("TMPDIR", folder.path())
         .stdout(Stdio::piped())
         .spawn()
@@ -236,12 +246,14 @@ pub(crate) fn served<T>(arguments: &[&str], ask: impl FnOnce(&str) -> T) -> (Str
     }
     let address = address.expect("the program prints a link");
     let answers = ask(&address);
+    let files = || std::fs::read_dir(folder.path()).expect("the directory can be read").count();
+    let while_serving = files();
     let status = Command::new("kill").args(["-INT", &child.id().to_string()]).status();
     assert!(status.expect("the signal can be sent").success());
     let ended = child.wait().expect("the program ends");
     assert_eq!(ended.code(), Some(130));
-    let left = std::fs::read_dir(folder.path()).expect("the directory can be read").count();
-    assert_eq!(left, 0, "the temporary folder is removed");
+    assert_eq!(while_serving, 0, "a kill would leave these files behind");
+    assert_eq!(files(), 0, "no temporary file is left");
     (printed, answers)
 }
 
@@ -253,6 +265,20 @@ fn the_explorer_serves_its_page_and_leaves_no_files() {
     assert!(page.contains("Quorate Explorer"), "{page}");
     assert!(!format!("{page}{script}").contains("Safety holds"));
     assert!(states.contains("fingerprint"), "{states}");
+}
+
+#[cfg(unix)]
+#[test]
+fn a_folder_named_ui_does_not_replace_staterights_page() {
+    let outer = tempfile::tempdir().expect("a folder");
+    let inner = outer.path().join("inner");
+    for folder in [outer.path(), &inner] {
+        std::fs::create_dir_all(folder.join("ui")).expect("a folder");
+        std::fs::write(folder.join("ui/index.htm"), "another page").expect("a file");
+    }
+
+    let (_, page) = served_in(&inner, &["election", "--stateright"], |at| get(at, "/"));
+    assert!(page.contains("Stateright Explorer"), "{page}");
 }
 
 #[cfg(unix)]

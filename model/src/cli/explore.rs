@@ -291,7 +291,7 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
     }
 
     let shown = file.display();
-    // Read the file first, because serving changes the working directory.
+    // Read the file first, because serving may change the working directory.
     let text = input::text_of(file)?;
     if let Some(story) = ViolationStory::of_file(&text) {
         let story = story.map_err(|error| Usage(format!("{shown}: {error}")))?;

@@ -31,6 +31,7 @@ mod link;
 mod one_server;
 mod page;
 mod path;
+mod process;
 mod reads;
 mod reasons;
 mod recorded;
@@ -75,9 +76,11 @@ pub use import::{Imported, ImportedRoute, actions_of, import};
 pub use itf::itf;
 pub use link::{follow, hash};
 pub use one_server::OneServerWalk;
-pub use page::{clean_up, clean_up_at_the_end};
 pub use path::PathState;
 pub(crate) use path::json;
+pub use process::exit_at_interruption;
+#[allow(deprecated)]
+pub use process::{clean_up, clean_up_at_the_end};
 pub use quorate_spec::property::entry::guard_sentence as meaning;
 pub use recorded::{ReplayError, replay, tell};
 pub use replays::{DatedRoute, recorded_walk};
@@ -121,19 +124,19 @@ pub fn stateright_link<W: Walk>(
 /// Why the Explorer cannot start, and what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// The server's working directory cannot be created.
-    #[error("cannot create a temporary folder: {0}; is TMPDIR writable?")]
+    /// The working directory has a folder `ui`, and the process cannot move elsewhere.
+    #[error("Stateright would serve ./ui as its page ({0}): start in another directory")]
     Page(#[from] io::Error),
     /// Another program took the address after [`choose`] had checked it.
     #[error(transparent)]
     Address(#[from] ListenError),
 }
 
-/// Serves the Explorer until the process ends. This changes the working directory, so read all
+/// Serves the Explorer until the process ends. This may change the working directory, so read all
 /// files before.
 ///
 /// # Errors
-/// If there is no temporary folder, or the address is no longer free.
+/// If the process cannot leave a working directory with a folder `ui`, or the address is no longer free.
 pub fn serve<W: Walk>(walk: W, at: SocketAddr) -> Result<(), ServeError> {
     serve_all(vec![walk], at, Page::Quorate, false)
 }
@@ -151,7 +154,7 @@ pub fn serve_all<W: Walk>(
 ) -> Result<(), ServeError> {
     let front = address::listen(at)?;
     let inner = choose("127.0.0.1:0", false)?;
-    page::leave_working_directory()?;
+    process::avoid_ui_folder()?;
 
     let model = Explored::of_all(walks);
     let routes = routes::Routes::new(model.walks(), inner, home);

@@ -17,7 +17,7 @@ use quorate_checker::state_space::state::State;
 use quorate_spec::property::Claim;
 use stateright::{Expectation, Model, Property};
 
-use super::{choose, clean_up};
+use super::choose;
 
 /// The exit code of a check that has hit a limit.
 const INCOMPLETE: i32 = 3;
@@ -191,6 +191,5 @@ fn end_before_memory_runs_out() {
     }
 
     eprintln!("INCOMPLETE: Stateright's search needs more memory. `check` needs far less.");
-    clean_up();
     process::exit(INCOMPLETE);
 }

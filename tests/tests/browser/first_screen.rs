@@ -3,12 +3,11 @@
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_tests::Page;
 
-use super::{Folder, counterexample};
+use super::counterexample;
 
 #[tokio::test]
 async fn the_first_screen_has_the_step_the_logs_and_the_bars_of_a_lease_but_no_bounds() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     page.size(1400, 1000).await;
     page.visit(&counterexample(Mutation::LeaseOneTickLonger).link).await;
     let is_seen = |part: &str| {

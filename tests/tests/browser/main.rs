@@ -15,15 +15,13 @@ mod stock;
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_checker::slices;
 use quorate_lab::simulation::{Scenario, Setup, Watch};
 use quorate_model::explorer::{
-    ClaimView, Counterexample, Imported, Regression, TraceWalk, Walk, choose, clean_up, import,
-    link, serve,
+    ClaimView, Counterexample, Imported, Regression, TraceWalk, Walk, choose, import, link, serve,
 };
 use quorate_random_runs::{Search, Shrink};
 use quorate_spec::property::Claim;
@@ -33,29 +31,6 @@ use serde_json::Value;
 use thirtyfour::{Key, TypingData};
 
 use mutants::MUTANTS;
-
-/// The number of tests that use the temporary folder. The whole process shares one.
-static USERS: Mutex<usize> = Mutex::new(0);
-
-/// Removes the temporary folder after the last test, even if that test fails.
-struct Folder;
-
-impl Folder {
-    fn shared() -> Folder {
-        *USERS.lock().expect("no thread panics here") += 1;
-        Folder
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let mut users = USERS.lock().expect("no thread panics here");
-        *users -= 1;
-        if *users == 0 {
-            clean_up();
-        }
-    }
-}
 
 /// A counterexample that the Explorer serves.
 struct Served {
@@ -212,7 +187,6 @@ async fn a_step_earlier_the_claim_holds(page: &Page, served: &Served) {
 #[tokio::test]
 async fn the_link_of_a_counterexample_opens_on_its_violation() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     assert!(MUTANTS.len() >= 10);
     let first = counterexample(MUTANTS[0]);
     opens_on_the_violation(&page, &first).await;
@@ -229,7 +203,6 @@ async fn the_link_of_a_counterexample_opens_on_its_violation() {
 #[tokio::test]
 async fn two_halves_are_drawn_apart_and_their_download_opens_again() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     let (slice, claim) =
         (slices::named("--voters 6 --quorum 3").expect("a cluster"), Claim::ElectionSafety);
     let found = Counterexample::under_present_rules(slice, claim).expect("two leaders");
@@ -254,7 +227,6 @@ async fn two_halves_are_drawn_apart_and_their_download_opens_again() {
 #[tokio::test]
 async fn a_dead_link_and_a_stale_one_say_so() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     let served = counterexample(Mutation::CountsOldVotes);
     let here = format!("http://{}/", served.address);
     let cut = served.link.rfind("&state=").expect("a link carries its state");
@@ -286,7 +258,6 @@ async fn a_dead_link_and_a_stale_one_say_so() {
 #[tokio::test]
 async fn everything_can_be_done_with_the_keyboard() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     let served = counterexample(Mutation::CountsOldVotes);
     page.visit(&served.link).await;
     walk(&page, Key::Home + "", 0).await;
@@ -359,7 +330,6 @@ async fn reaches_every_control(page: &Page) {
 #[tokio::test]
 async fn a_step_shows_what_changed_by_which_rule_and_what_would_be_refused() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     let served = counterexample(Mutation::CountsOldVotes);
     page.visit(&served.link).await;
     let changes = page.text("#changes").await;
@@ -389,7 +359,6 @@ async fn a_step_shows_what_changed_by_which_rule_and_what_would_be_refused() {
 #[tokio::test]
 async fn nothing_is_wider_than_the_page_and_no_name_breaks_within_a_word() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     let timed = counterexample(Mutation::LeaseOneTickLonger);
     let other = counterexample(Mutation::CountsOldVotes);
     for (width, height) in [(390, 780), (800, 900), (1000, 900), (1400, 900)] {
@@ -425,7 +394,6 @@ async fn nothing_is_wider_than_the_page_and_no_name_breaks_within_a_word() {
 async fn axe_finds_nothing() {
     let Some(axe) = axe() else { return };
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     let timed = counterexample(Mutation::LeaseOneTickLonger);
     for (width, scheme) in [(390, "dark"), (1400, "light"), (1400, "dark"), (390, "light")] {
         page.size(width, 900).await;
@@ -446,7 +414,6 @@ async fn axe_finds_nothing() {
 #[ignore = "writes docs/explorer.png: just pictures"]
 async fn screenshots() {
     let page = Page::open().await.expect("a browser is installed");
-    let _folder = Folder::shared();
     let served = counterexample(Mutation::CountsOldVotes);
     page.size(1400, 1500).await;
     page.prefer("prefers-color-scheme", "light").await;
@@ -461,7 +428,6 @@ async fn screenshots() {
 #[ignore = "prints times: cargo test -p quorate-tests --test browser times -- --ignored --nocapture"]
 async fn times() {
     let page = Page::open().await.expect("a browser is installed");
-    let _folder = Folder::shared();
     for served in [recorded(60), long(60)] {
         measure(&page, &served).await;
     }

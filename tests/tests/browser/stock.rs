@@ -3,12 +3,11 @@
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_tests::Page;
 
-use super::{Folder, counterexample};
+use super::counterexample;
 
 #[tokio::test]
 async fn staterights_page_opens_at_the_counterexample_and_runs_to_completion() {
     let Some(page) = Page::open().await else { return };
-    let _folder = Folder::shared();
     let served = counterexample(Mutation::HalfIsAQuorum);
     let shows = |text: &str| format!("(document.body?.innerText ?? '').includes({text:?})");
     page.visit(&served.link).await;

@@ -1,0 +1,39 @@
+//! Prepares the process that serves the Explorer: its working directory, and its exit code.
+
+use std::path::Path;
+use std::{env, io, process};
+
+/// The exit code that a shell reports for a process that Ctrl-C has ended.
+const INTERRUPTED: i32 = 130;
+
+/// Moves to a folder without `ui`. Stateright would serve the files in `./ui` in place of its own page.
+///
+/// The folder exists already, so the process leaves nothing behind, however it ends.
+pub(super) fn avoid_ui_folder() -> io::Result<()> {
+    let has_ui = |folder: &Path| folder.join("ui").exists();
+    if !has_ui(Path::new(".")) {
+        return Ok(());
+    }
+
+    let here = env::current_dir()?;
+    let temporary = env::temp_dir();
+    let mut folders = here.ancestors().chain([temporary.as_path()]);
+    let clear = folders.find(|folder| !has_ui(folder)).ok_or(io::ErrorKind::NotFound)?;
+    env::set_current_dir(clear)
+}
+
+/// Ends the process with the code 130 at Ctrl-C, SIGTERM or SIGHUP.
+pub fn exit_at_interruption() {
+    // Without the handler, the signal itself ends the process.
+    let _ = ctrlc::set_handler(|| process::exit(INTERRUPTED));
+}
+
+/// Does nothing.
+#[deprecated(note = "the Explorer creates no files")]
+pub fn clean_up() {}
+
+/// The same as [`exit_at_interruption`].
+#[deprecated(note = "use `exit_at_interruption`")]
+pub fn clean_up_at_the_end() {
+    exit_at_interruption();
+}
