@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::disk::DiskStorage;
+use quorate::disk::{DiskStorage, OpenError};
 use quorate::tcp::TcpTransport;
 use quorate::{Begin, Handle, NodeId, Site};
 use tokio::time::sleep;
@@ -71,7 +71,8 @@ pub(crate) fn remembered(data: &Path) -> Result<Vec<MemberAddress>, CommandError
     let file = data.join("members");
     let text = match std::fs::read_to_string(&file) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        text => text.map_err(|error| format!("cannot read {}: {error}", file.display()))?,
+        Err(source) => return Err(OpenError::Io { action: "read", path: file, source }.into()),
+        Ok(text) => text,
     };
 
     let mut members = Vec::new();

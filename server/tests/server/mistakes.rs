@@ -189,7 +189,7 @@ fn a_directory_without_permissions_is_neither_foreign_nor_damaged() {
     cluster.set_shell(1, &format!("set -- {limited} \"$@\""));
     let data = cluster.directory(1);
 
-    for part in ["node", "node/log", "node/states"] {
+    for part in ["", "node", "node/log", "node/states"] {
         cluster.stop(1);
         chmod("600", &data.join(part));
 
