@@ -335,7 +335,7 @@ impl ByteReader<'_> {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::{Arbitrary, Gen, quickcheck};
+    use quickcheck::{Arbitrary, Gen, QuickCheck, Testable};
 
     use super::*;
 
@@ -407,33 +407,51 @@ mod tests {
         }))
     }
 
-    quickcheck! {
-        fn prop_a_record_comes_back(any: Any) -> bool {
+    fn check(law: impl Testable) {
+        QuickCheck::new().rng(Gen::from_size_and_seed(100, 1)).quickcheck(law);
+    }
+
+    #[test]
+    fn prop_a_record_comes_back() {
+        fn law(any: Any) -> bool {
             let bytes = encoded(&any);
             again(FORMAT, PLACE, &bytes) == Some(bytes)
         }
+        check(law as fn(Any) -> bool);
+    }
 
-        fn prop_a_flipped_bit_changes_nothing_or_is_seen(any: Any, at: usize, bit: u8) -> bool {
+    #[test]
+    fn prop_a_flipped_bit_changes_nothing_or_is_seen() {
+        fn law(any: Any, at: usize, bit: u8) -> bool {
             let whole = encoded(&any);
             let mut bytes = whole.clone();
             bytes[at % whole.len()] ^= 1 << (bit % 8);
             again(FORMAT, PLACE, &bytes).is_none_or(|again| again == whole)
         }
+        check(law as fn(Any, usize, u8) -> bool);
+    }
 
-        fn prop_a_record_is_valid_only_in_its_place(any: Any, seed: u64, offset: u32) -> bool {
+    #[test]
+    fn prop_a_record_is_valid_only_in_its_place() {
+        fn law(any: Any, seed: u64, offset: u32) -> bool {
             let bytes = encoded(&any);
             let other = RecordPlace { offset, ..PLACE };
             (seed == FORMAT.seed || again(Format { seed }, PLACE, &bytes).is_none())
                 && (other == PLACE || again(FORMAT, other, &bytes).is_none())
         }
+        check(law as fn(Any, u64, u32) -> bool);
+    }
 
-        // The checksums are valid, so the hostile bytes reach the decoders.
-        fn prop_hostile_bytes_are_an_error_or_are_encoded_the_same(body: Vec<u8>) -> bool {
+    // The checksums are valid, so the hostile bytes reach the decoders.
+    #[test]
+    fn prop_hostile_bytes_are_an_error_or_are_encoded_the_same() {
+        fn law(body: Vec<u8>) -> bool {
             (NO_OP..=HEAD).all(|kind| {
                 let mut bytes = Vec::new();
                 FORMAT.put(&mut bytes, PLACE, 5, kind, |bytes| bytes.extend(&body));
                 again(FORMAT, PLACE, &bytes).is_none_or(|again| again == bytes)
             })
         }
+        check(law as fn(Vec<u8>) -> bool);
     }
 }

@@ -154,7 +154,8 @@ mod tests {
             }
             true
         }
-        QuickCheck::new().tests(5_000).quickcheck(law as fn(Bytes) -> bool);
+        let rng = Gen::from_size_and_seed(100, 1);
+        QuickCheck::new().rng(rng).tests(5_000).quickcheck(law as fn(Bytes) -> bool);
     }
 
     #[test]

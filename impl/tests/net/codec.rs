@@ -158,12 +158,16 @@ fn bytes_of(packet: &Packet) -> Vec<u8> {
     bytes
 }
 
+fn seeded(tests: u64) -> QuickCheck {
+    QuickCheck::new().rng(Gen::from_size_and_seed(100, 1)).tests(tests).max_tests(tests)
+}
+
 #[test]
 fn prop_every_packet_survives_encoding() {
     fn law(Honest(packet): Honest) -> bool {
         decode(&bytes_of(&packet), LIMIT) == Ok(packet)
     }
-    QuickCheck::new().tests(3_000).quickcheck(law as fn(Honest) -> bool);
+    seeded(3_000).quickcheck(law as fn(Honest) -> bool);
 }
 
 #[test]
@@ -180,7 +184,7 @@ fn prop_the_decoder_never_panics_and_accepts_only_canonical_bytes() {
         bytes.truncate(bytes.len() - cut % 4);
         decoded_is_faithful(&mend(bytes))
     }
-    QuickCheck::new().tests(20_000).quickcheck(law as fn(Hostile, Vec<(usize, u8)>, usize) -> bool);
+    seeded(20_000).quickcheck(law as fn(Hostile, Vec<(usize, u8)>, usize) -> bool);
     fn noise(bytes: Vec<u8>) -> bool {
         let mut head = vec![b'Q', b'f', VERSION, 1, 0, 0, 0, 0, 0, 0, 0, 0];
         head.extend(
@@ -188,7 +192,7 @@ fn prop_the_decoder_never_panics_and_accepts_only_canonical_bytes() {
         );
         decoded_is_faithful(&mend([&head[..], &bytes].concat())) && decode(&bytes, LIMIT).is_err()
     }
-    QuickCheck::new().tests(20_000).quickcheck(noise as fn(Vec<u8>) -> bool);
+    seeded(20_000).quickcheck(noise as fn(Vec<u8>) -> bool);
 }
 
 /// Repairs the length and the checksum.

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use proptest::test_runner::TestRunner;
+use proptest::test_runner::{RngSeed, TestRunner};
 use quorate::disk::OpenError;
 use quorate::storage::conformance::{self, Script, ScriptAction};
 use quorate::storage::{Storage, StorageError};
@@ -75,8 +75,12 @@ async fn opens_unchanged_or_is_refused(disk: &Copies, script: &Script, flipped: 
 fn prop_a_directory_with_a_flipped_bit_is_refused_or_unchanged() {
     let runtime = Runtime::new().expect("the runtime starts");
     let (original, script) = runtime.block_on(written(&actions()));
-    let config =
-        ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() };
+    let config = ProptestConfig {
+        cases: 150,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
     let somewhere = any::<prop::sample::Index>;
     let checked =
         TestRunner::new(config).run(&(somewhere(), somewhere(), 0u32..8), |(file, at, bit)| {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::IpAddr;
 
+use quickcheck::{Gen, QuickCheck};
 use quorate_spec::EntryId;
 use serde::Deserialize;
 
@@ -244,25 +245,32 @@ fn founders_ignore_the_order_of_a_hash_map_and_not_that_of_a_list() {
     assert_ne!(digest([1, 2], 0), digest([1, 2], 1));
 }
 
-quickcheck::quickcheck! {
-    /// A command that is cut short is refused, and one with other bytes causes no panic.
-    fn prop_damaged_commands_are_decoded_or_refused(changes: Vec<(u8, u8)>, cut: u8) -> bool {
+/// A command that is cut short is refused, and one with other bytes causes no panic.
+#[test]
+fn prop_damaged_commands_are_decoded_or_refused() {
+    fn law(changes: Vec<(u8, u8)>, cut: u8) -> bool {
         type Sample = Latest<(BTreeMap<String, New>, Vec<f32>, Option<u128>)>;
         let job = New::Add { job: "a".into(), rank: 1 };
         let value = (BTreeMap::from([("key".to_owned(), job)]), vec![0.5, 0.1], Some(u128::MAX));
-        [(cbor::CborForm::Compact, b"QTC1"), (cbor::CborForm::Readable, b"QRC1")].iter().all(|(form, mark)| {
-            let mut bytes = mark.to_vec();
-            form.write(&value, &mut bytes, &DecodeProgress::default()).expect("it is stored");
-            let length = bytes.len();
-            let is_refused = decode_command::<Sample>(&bytes[..usize::from(cut) % length]).is_err();
-            for (at, byte) in &changes {
-                let mut damaged = bytes.clone();
-                damaged[usize::from(*at) % length] = *byte;
-                let _ = decode_command::<Sample>(&damaged);
-            }
-            is_refused && decode_command::<Sample>(&bytes).is_ok_and(|it| it.0 == value)
-        })
+        [(cbor::CborForm::Compact, b"QTC1"), (cbor::CborForm::Readable, b"QRC1")].iter().all(
+            |(form, mark)| {
+                let mut bytes = mark.to_vec();
+                form.write(&value, &mut bytes, &DecodeProgress::default()).expect("it is stored");
+                let length = bytes.len();
+                let is_refused =
+                    decode_command::<Sample>(&bytes[..usize::from(cut) % length]).is_err();
+                for (at, byte) in &changes {
+                    let mut damaged = bytes.clone();
+                    damaged[usize::from(*at) % length] = *byte;
+                    let _ = decode_command::<Sample>(&damaged);
+                }
+                is_refused && decode_command::<Sample>(&bytes).is_ok_and(|it| it.0 == value)
+            },
+        )
     }
+
+    let rng = Gen::from_size_and_seed(100, 1);
+    QuickCheck::new().rng(rng).quickcheck(law as fn(Vec<(u8, u8)>, u8) -> bool);
 }
 
 #[test]
