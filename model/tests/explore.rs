@@ -210,24 +210,26 @@ fn a_port_that_is_taken_just_before_listening_is_named() {
     assert!(matches!(error, ServeError::Address(ListenError::Busy(busy)) if busy == at), "{error}");
 }
 
+#[cfg(unix)]
+const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-model");
+
 /// Runs the Explorer with these arguments until it has printed its link, and calls `ask` with its
 /// address. Returns the printed text and the result of `ask`.
 #[cfg(unix)]
 pub(crate) fn served<T>(arguments: &[&str], ask: impl FnOnce(&str) -> T) -> (String, T) {
-    served_in(".".as_ref(), arguments, ask)
+    served_by(Command::new(PROGRAM), arguments, ask)
 }
 
 #[cfg(unix)]
-fn served_in<T>(
-    directory: &std::path::Path,
+fn served_by<T>(
+    mut program: Command,
     arguments: &[&str],
     ask: impl FnOnce(&str) -> T,
 ) -> (String, T) {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut child = Command::new(env!("CARGO_BIN_EXE_quorate-model"))
+    let mut child = program
         .args(["explore", "--address", "localhost:0"])
         .args(arguments)
-        .current_dir(directory)
         .env("TMPDIR", folder.path())
         .stdout(Stdio::piped())
         .spawn()
@@ -277,8 +279,21 @@ fn a_folder_named_ui_does_not_replace_staterights_page() {
         std::fs::write(folder.join("ui/index.htm"), "another page").expect("a file");
     }
 
-    let (_, page) = served_in(&inner, &["election", "--stateright"], |at| get(at, "/"));
-    assert!(page.contains("Stateright Explorer"), "{page}");
+    let Some(limited) = quorate_test_support::privileges::without_privileges(PROGRAM) else {
+        return;
+    };
+
+    // With the mode 600, the Explorer can neither enter the outer folder nor see its `ui`.
+    for mode in ["700", "600"] {
+        let script = format!("chmod {mode} .. && exec {limited} \"$@\"");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script, "sh", PROGRAM]).current_dir(&inner);
+
+        let (_, page) = served_by(shell, &["election", "--stateright"], |at| get(at, "/"));
+        let reopened = Command::new("chmod").arg("700").arg(outer.path()).status();
+        assert!(reopened.expect("chmod runs").success());
+        assert!(page.contains("Stateright Explorer"), "{mode}: {page}");
+    }
 }
 
 #[cfg(unix)]

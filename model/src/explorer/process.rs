@@ -10,16 +10,20 @@ const INTERRUPTED: i32 = 130;
 ///
 /// The folder exists already, so the process leaves nothing behind, however it ends.
 pub(super) fn avoid_ui_folder() -> io::Result<()> {
-    let has_ui = |folder: &Path| folder.join("ui").exists();
-    if !has_ui(Path::new(".")) {
+    let ui = Path::new("ui");
+    if !ui.exists() {
         return Ok(());
     }
 
     let here = env::current_dir()?;
     let temporary = env::temp_dir();
-    let mut folders = here.ancestors().chain([temporary.as_path()]);
-    let clear = folders.find(|folder| !has_ui(folder)).ok_or(io::ErrorKind::NotFound)?;
-    env::set_current_dir(clear)
+    for folder in here.ancestors().chain([temporary.as_path()]) {
+        let has_entered = env::set_current_dir(folder).is_ok();
+        if has_entered && !ui.exists() {
+            return Ok(());
+        }
+    }
+    Err(io::Error::other("no folder without `ui` can be entered"))
 }
 
 /// Ends the process with the code 130 at Ctrl-C, SIGTERM or SIGHUP.

@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+pub(crate) use quorate_test_support::privileges::without_privileges;
 pub(crate) use quorate_test_support::skip::skipped;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -405,22 +406,6 @@ fn all_of(output: Option<impl Read>) -> String {
 pub(crate) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|it| it.join(program).exists())
-}
-
-/// The words before a command that make it obey the permissions of files, which root would ignore.
-pub(crate) fn without_privileges() -> Option<&'static str> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("env");
-    }
-
-    // Without its privileges, root may not reach a program in another user's home.
-    let words = "setpriv --bounding-set=-all --inh-caps=-all";
-    let tried = Command::new("env").args(words.split(' ')).args(["env", QUORATE, "-V"]).output();
-    if !tried.is_ok_and(|it| it.status.success()) {
-        skipped("`setpriv` cannot run the program. Install util-linux, or test as another user");
-        return None;
-    }
-    Some(words)
 }
 
 /// Whether a program is installed. If not, says what is skipped.

@@ -103,7 +103,7 @@ fn a_volume_that_is_lost_while_all_pods_are_down_founds_nothing() {
 
 #[test]
 fn a_volume_that_the_pod_cannot_enter_is_not_called_empty() {
-    let Some((pods, limited)) = Pods::new().zip(without_privileges()) else { return };
+    let Some((pods, limited)) = Pods::new().zip(without_privileges(QUORATE)) else { return };
     let node = pods.volume(0).join("node");
     fs::create_dir_all(&node).unwrap();
     pods.shell(&format!("chmod 600 {}", node.display()));

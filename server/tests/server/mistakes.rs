@@ -184,7 +184,7 @@ fn chmod(mode: &str, path: &Path) {
 fn a_directory_without_permissions_is_neither_foreign_nor_damaged() {
     const REMEDY: [&str; 2] = ["Permission denied", "chmod -R u+rwX"];
 
-    let Some(limited) = without_privileges() else { return };
+    let Some(limited) = without_privileges(QUORATE) else { return };
     let mut cluster = filled("denied", &[1]);
     cluster.set_shell(1, &format!("set -- {limited} \"$@\""));
     let data = cluster.directory(1);
@@ -211,7 +211,7 @@ fn a_directory_without_permissions_is_neither_foreign_nor_damaged() {
 
 #[test]
 fn an_unreadable_chunk_of_the_snapshot_needs_only_its_permissions() {
-    let Some(limited) = without_privileges() else { return };
+    let Some(limited) = without_privileges(QUORATE) else { return };
     let mut cluster = filled("unreadable", &[1]);
     cluster.set_shell(1, &format!("set -- {limited} \"$@\""));
     cluster.stop(1);

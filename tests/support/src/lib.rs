@@ -4,5 +4,6 @@ pub mod cargo;
 pub mod facts;
 pub mod median;
 pub mod patience;
+pub mod privileges;
 pub mod random;
 pub mod skip;
