@@ -8,7 +8,6 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-pub(crate) use quorate_test_support::privileges::without_privileges;
 pub(crate) use quorate_test_support::skip::skipped;
 use serde_json::Value;
 use tempfile::TempDir;

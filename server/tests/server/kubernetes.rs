@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use quorate_test_support::privileges::without_privileges;
 use tempfile::TempDir;
 use yaml_rust2::{Yaml, YamlLoader};
 
-use crate::cluster::{Process, QUORATE, eventually, has, without_privileges};
+use crate::cluster::{Process, QUORATE, eventually, has};
 use crate::page::{Example, examples, is_as_shown};
 
 const NAMESPACE: &str = "shop";

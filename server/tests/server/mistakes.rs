@@ -4,8 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use quorate_test_support::privileges::without_privileges;
+
 use crate::client::Client;
-use crate::cluster::{Cluster, QUORATE, eventually, text, without_privileges};
+use crate::cluster::{Cluster, QUORATE, eventually, text};
 use crate::damage::{filled, has_all_keys, paths_of, recover, refusal};
 
 const ALL: [u64; 3] = [1, 2, 3];
