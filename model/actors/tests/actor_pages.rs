@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
@@ -20,7 +21,12 @@ struct Explorer {
 
 impl Explorer {
     fn open(program: &str, arguments: &str) -> Explorer {
+        Explorer::open_in(Path::new("."), program, arguments)
+    }
+
+    fn open_in(folder: &Path, program: &str, arguments: &str) -> Explorer {
         let mut command = Command::new(program);
+        command.current_dir(folder);
         command.args(["explore", "--address", "127.0.0.1:0"]).args(arguments.split_whitespace());
         if program != PHANTOM {
             command.arg("--threads=1");
@@ -116,6 +122,19 @@ fn the_page_hides_the_search_button_and_the_lists_that_say_safety_holds_off_the_
     assert_eq!(layout.matches("<button").count(), 1);
     assert_eq!(layout.matches("<h3>").count(), 2);
     assert_says(&layout, &["<h3>Current state</h3>\n            <ul"]);
+}
+
+#[test]
+fn a_folder_named_ui_does_not_replace_the_page() {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("beside-ui");
+    std::fs::create_dir_all(folder.join("ui")).expect("a folder");
+    std::fs::write(folder.join("ui/index.htm"), "another page").expect("a file");
+
+    let pages = [(ACTORS, "elect"), (PHANTOM, "")]
+        .map(|(program, arguments)| Explorer::open_in(&folder, program, arguments).get("/"));
+    for page in pages {
+        assert_says(&page, &["Stateright Explorer"]);
+    }
 }
 
 #[test]

@@ -67,6 +67,9 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     let listener = address.as_deref().map(reserve).transpose()?;
     let only_opens = listener.is_some() && bug == Bug::None;
 
+    // Stateright would serve the working directory's folder `ui`, such as `model/ui`, in place of its own page.
+    let _ = std::env::set_current_dir("/");
+
     let violation = if only_opens { None } else { search_both(bug)? };
     match (&violation, listener) {
         (Some(violation), Some(listener)) => serve_run(bug, violation, listener)?,

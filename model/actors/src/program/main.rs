@@ -60,6 +60,9 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
 }
 
 fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
+    // Stateright would serve the working directory's folder `ui`, such as `model/ui`, in place of its own page.
+    let _ = std::env::set_current_dir("/");
+
     let listener = explorer::reserve(request.address())?;
 
     let has_no_bug = request.bug == Bug::None;
