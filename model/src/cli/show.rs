@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_checker::search::narrate;
 use quorate_model::explorer::{
-    Counterexample, OneServerWalk, Page, Walk, actions_of, exit_at_interruption, export, itf, link,
+    Counterexample, OneServerWalk, Page, Walk, actions_of, clean_up_at_the_end, export, itf, link,
     recorded_walk, serve_all, stateright_link, with_tours,
 };
 use quorate_testbed::rules::mutants::Mutation;
@@ -181,7 +181,7 @@ fn serve<W: Walk>(
     end: &str,
     to: &Destination,
 ) -> Result<u8, Usage> {
-    exit_at_interruption();
+    clean_up_at_the_end();
     match to.page {
         Page::Quorate => say!("{end} in the Explorer: {}", link(&walks[0], to.at, actions)),
         Page::Stateright => {

@@ -78,7 +78,6 @@ pub use link::{follow, hash};
 pub use one_server::OneServerWalk;
 pub use path::PathState;
 pub(crate) use path::json;
-pub use process::exit_at_interruption;
 #[allow(deprecated)]
 pub use process::{clean_up, clean_up_at_the_end};
 pub use quorate_spec::property::entry::guard_sentence as meaning;

@@ -26,8 +26,8 @@ pub(super) fn avoid_ui_folder() -> io::Result<()> {
     Err(io::Error::other("no folder without `ui` can be entered"))
 }
 
-/// Ends the process with the code 130 at Ctrl-C, SIGTERM or SIGHUP.
-pub fn exit_at_interruption() {
+/// Ends the process with the code 130 at Ctrl-C, SIGTERM or SIGHUP. No file is left to remove.
+pub fn clean_up_at_the_end() {
     // Without the handler, the signal itself ends the process.
     let _ = ctrlc::set_handler(|| process::exit(INTERRUPTED));
 }
@@ -35,9 +35,3 @@ pub fn exit_at_interruption() {
 /// Does nothing.
 #[deprecated(note = "the Explorer creates no files")]
 pub fn clean_up() {}
-
-/// The same as [`exit_at_interruption`].
-#[deprecated(note = "use `exit_at_interruption`")]
-pub fn clean_up_at_the_end() {
-    exit_at_interruption();
-}
