@@ -80,6 +80,8 @@ def start_control_plane() -> None:
         '#!/bin/sh\nif [ "$3" = exec ]; then\n'
         '[ -e "$4.runs" ] && [ ! -e "$4.unreachable" ] && . "./$4.variables" && shift 5 && exec "$@"\n'
         "exit 1\nfi\n"
+        # A test holds an eviction back for as long as the file `hold` exists.
+        'while [ "$3" = create ] && [ -e hold ]; do touch held; sleep 0.1; done\n'
         f'exec {shutil.which("kubectl")} --kubeconfig {here}/kubeconfig "$@"\n'
     )
     Path("kubectl").chmod(0o755)
@@ -172,7 +174,8 @@ class Kubelet:
             pod.process.terminate()
             assert pod.process.wait() == 0, name
         self.deleted.append(name)
-        api("DELETE", f"{PODS}/{name}", {"gracePeriodSeconds": 0, "preconditions": {"uid": pod.uid}})
+        options = {"gracePeriodSeconds": 0, "preconditions": {"uid": pod.uid}}
+        assert api("DELETE", f"{PODS}/{name}", options), f"{name} was replaced before it started"
 
     def probe(self, name: str, probe: Any) -> None:
         pod = self.pods[name]

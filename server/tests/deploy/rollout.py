@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 from platform_under_test import (
@@ -55,10 +56,11 @@ def set_image(tag: str) -> None:
     kubelet.step()
 
 
-def roll_out(timeout: int) -> tuple[int, list[str]]:
-    """The exit code of the script, and the pods that it has evicted."""
+def roll_out(timeout: int, meanwhile: Callable[[], None] = lambda: None) -> tuple[int, list[str]]:
+    """The exit code of the script, and the pods that were deleted while it ran."""
     before = len(kubelet.deleted)
     script = subprocess.Popen("quorate-rollout", env={**os.environ, "ROLLOUT_TIMEOUT": str(timeout)})
+    meanwhile()
     kubelet.until("the script ends", lambda: script.poll() is not None)
     return script.returncode, kubelet.deleted[before:]
 
@@ -86,6 +88,29 @@ def a_sick_pod_keeps_the_ready_ones() -> None:
     kubelet.broken.clear()
     set_image("good")
     assert roll_out(timeout=120) == (0, ["quorate-1", "quorate-0", "quorate-2"])
+
+
+def an_up_to_date_successor_stays() -> None:
+    """Somebody else deletes quorate-0 after the script has decided to evict it."""
+    wait_for_healthy(3)
+    kubelet.broken.add("quorate-0")
+    set_image("raced")
+    hold = Path("hold")
+    hold.touch()
+
+    def replace_the_pod() -> None:
+        kubelet.until("the script wants to evict", Path("held").exists)
+        run("kubectl delete pod quorate-0 --wait=false")
+        kubelet.until("the pod is gone", lambda: "quorate-0" not in kubelet.pods)
+        kubelet.until("it has a successor", lambda: "quorate-0" in kubelet.pods)
+        hold.unlink()
+
+    outcome = roll_out(timeout=15, meanwhile=replace_the_pod)
+    assert outcome == (1, ["quorate-0"]), outcome
+
+    kubelet.broken.clear()
+    set_image("settled")
+    assert roll_out(timeout=120) == (0, ["quorate-0", "quorate-1", "quorate-2"])
 
 
 def stale_dns_keeps_the_leader() -> None:
@@ -147,6 +172,7 @@ run(f"kubectl --namespace old apply --filename {manifests}")
 run(f"kubectl apply --filename {manifests}")
 wait_for_healthy(3)
 a_sick_pod_keeps_the_ready_ones()
+an_up_to_date_successor_stays()
 stale_dns_keeps_the_leader()
 a_voter_that_is_needed_stays_although_it_is_not_ready()
 a_cluster_without_a_majority_returns(["quorate-0", "quorate-1", "quorate-2"])
