@@ -80,9 +80,9 @@ def start_control_plane() -> None:
         '#!/bin/sh\nif [ "$3" = exec ]; then\n'
         '[ -e "$4.runs" ] && [ ! -e "$4.unreachable" ] && . "./$4.variables" && shift 5 && exec "$@"\n'
         "exit 1\nfi\n"
-        # A test holds an eviction back for as long as the file `hold` exists.
-        'while [ "$3" = create ] && [ -e hold ]; do touch held; sleep 0.1; done\n'
-        f'exec {shutil.which("kubectl")} --kubeconfig {here}/kubeconfig "$@"\n'
+        # An eviction waits while the file `hold` exists. The file `held` exists until that eviction has its answer.
+        'while [ "$3" = create ] && [ -e hold ]; do touch held; trap "rm held" EXIT; sleep 0.1; done\n'
+        f'{shutil.which("kubectl")} --kubeconfig {here}/kubeconfig "$@"\n'
     )
     Path("kubectl").chmod(0o755)
     os.environ.update(HOME=str(here), PATH=f"{here}:{os.environ['PATH']}")

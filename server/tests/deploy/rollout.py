@@ -1,4 +1,4 @@
-"""Updates the pods of the manifests beside a sick pod, with stale DNS, and after crashes. `.ci/kubernetes` runs it."""
+"""Updates the pods of the manifests beside sick, replaced and crashed pods, and stale DNS. See `.ci/kubernetes`."""
 
 import os
 import subprocess
@@ -14,6 +14,7 @@ from platform_under_test import (
     passes,
     run,
     start_control_plane,
+    until,
 )
 
 SET = "/apis/apps/v1/namespaces/default/statefulsets/quorate"
@@ -93,24 +94,22 @@ def a_sick_pod_keeps_the_ready_ones() -> None:
 def an_up_to_date_successor_stays() -> None:
     """Somebody else deletes quorate-0 after the script has decided to evict it."""
     wait_for_healthy(3)
-    kubelet.broken.add("quorate-0")
     set_image("raced")
     hold = Path("hold")
+    held = Path("held")
     hold.touch()
 
     def replace_the_pod() -> None:
-        kubelet.until("the script wants to evict", Path("held").exists)
+        kubelet.until("the script wants to evict", held.exists)
         run("kubectl delete pod quorate-0 --wait=false")
         kubelet.until("the pod is gone", lambda: "quorate-0" not in kubelet.pods)
         kubelet.until("it has a successor", lambda: "quorate-0" in kubelet.pods)
         hold.unlink()
+        # The kubelet pauses. If the successor were ready, even a refused eviction could use up the budget.
+        until("the eviction has its answer", lambda: not held.exists())
 
-    outcome = roll_out(timeout=15, meanwhile=replace_the_pod)
-    assert outcome == (1, ["quorate-0"]), outcome
-
-    kubelet.broken.clear()
-    set_image("settled")
-    assert roll_out(timeout=120) == (0, ["quorate-0", "quorate-1", "quorate-2"])
+    outcome = roll_out(timeout=120, meanwhile=replace_the_pod)
+    assert outcome == (0, ["quorate-0", "quorate-1", "quorate-2"]), outcome
 
 
 def stale_dns_keeps_the_leader() -> None:
