@@ -278,7 +278,7 @@ fn a_lease_is_safe_across_restarts_with_any_settings() {
 }
 
 #[test]
-#[ignore = "run `.ci/long decisions`"]
+#[ignore = "a long search: run `.ci/long decisions`"]
 fn larger_bounds() {
     holds(Restarts { restarts: 6, timeouts: &[1, 2, 3, 4, 6] });
 }

@@ -238,13 +238,13 @@ fn a_leader_with_a_quorum_keeps_its_log_or_hands_over() {
 }
 
 #[test]
-#[ignore = "takes minutes: `.ci/long` runs it"]
+#[ignore = "takes minutes: run `.ci/long decisions`"]
 fn larger_scenes_of_own_disks_and_lagging_followers() {
     all_hold([own_disk(), lagging_follower()].concat(), 1);
 }
 
 #[test]
-#[ignore = "takes minutes: `.ci/long` runs it"]
+#[ignore = "takes minutes: run `.ci/long decisions`"]
 fn larger_scenes_of_lost_snapshots() {
     all_hold(lost_snapshot(), 1);
 }
