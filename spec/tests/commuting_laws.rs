@@ -2,10 +2,11 @@
 //! renumbering the writes and the rounds of reads, and renaming the servers.
 #![allow(clippy::unwrap_used, missing_docs)]
 
-use crate::common::dice::check;
+use crate::common::dice::{Dice, check};
 use crate::common::play::{Outcome, play};
-use crate::common::script::{Move, Start, Turn};
+use crate::common::script::{Move, SERVERS, Start, Turn};
 use crate::common::*;
+use quickcheck::{Arbitrary, Gen};
 use quorate_spec::{
     Body, Envelope, Input, Instant, Message, NodeId, Outgoing, ReadView, Rename, Stamp, Term,
     WriteId,
@@ -131,35 +132,130 @@ fn prop_a_step_commutes_with_renumbering_the_writes() {
     check(2_000, law as fn(Start, Vec<Turn>));
 }
 
-/// The law of `Node::renumber_rounds`: only the order of two rounds matters, and only for rounds
-/// that reads wait for. The test also renumbers the stamps of the leader's requests and of their
-/// answers.
+/// Plays the same moves on two servers. One keeps its real rounds of reads. The other is renumbered
+/// after every move, as in a search.
+struct RoundTwins {
+    real: Server,
+    renumbered: Server,
+    /// The sum of all renumberings of the present leadership.
+    lowered_by: u64,
+}
+
+impl RoundTwins {
+    fn of(server: Server) -> RoundTwins {
+        RoundTwins { real: server.clone(), renumbered: server, lowered_by: 0 }
+    }
+
+    /// Checks that the move has the same results at both servers, apart from the numbers of rounds.
+    fn play(&mut self, (chosen, draw): (Move, u64)) {
+        let term = self.real.term();
+
+        let mut lowered_move = chosen.clone();
+        if let Move::Input(Input::Receive(envelope)) = &mut lowered_move
+            && matches!(envelope.message.body, Body::AppendEntriesReply(_))
+        {
+            self.lower(&mut envelope.message.stamp.round);
+        }
+
+        let mut outcome = play(&mut self.real, (chosen, draw));
+        if let Some(request) = &mut outcome.request {
+            self.lower(&mut request.message.stamp.round);
+        }
+        assert_eq!(play(&mut self.renumbered, (lowered_move, draw)), outcome);
+
+        // Each leadership counts its rounds anew.
+        if !self.real.node.is_leader() || self.real.term() != term {
+            self.lowered_by = 0;
+        }
+        self.lowered_by += self.renumbered.node.renumber_rounds();
+        self.assert_only_rounds_differ();
+    }
+
+    fn lower(&self, round: &mut u64) {
+        *round = round.saturating_sub(self.lowered_by);
+    }
+
+    fn assert_only_rounds_differ(&self) {
+        if self.lowered_by == 0 {
+            return assert_eq!(self.renumbered.node, self.real.node);
+        }
+
+        let mut lowered = self.real.leadership().clone();
+        self.lower(&mut lowered.round);
+        for read in &mut lowered.reads {
+            self.lower(&mut read.round);
+        }
+        for peer in lowered.peers.values_mut() {
+            self.lower(&mut peer.asked);
+            self.lower(&mut peer.heard.round);
+        }
+        assert_eq!(*self.renumbered.leadership(), lowered);
+
+        // Many old rounds become round 0. So no read may wait for that round, or join it later.
+        let avoids_round_0 = lowered.round > 0 && lowered.reads.iter().all(|read| read.round > 0);
+        assert!(avoids_round_0, "{lowered:?}");
+
+        // A test cannot build a node with another leadership, so this compares the rest as text.
+        let rest = |server: &Server| {
+            let leadership = format!("{:?}", server.leadership());
+            format!("{:?}", server.node).replace(&leadership, "")
+        };
+        assert_eq!(rest(&self.renumbered), rest(&self.real));
+    }
+}
+
+/// The law of `Node::renumber_rounds`: a server that is renumbered after every step acts like one
+/// that never is. The rounds in its state and in its messages are lower, all by the same amount.
+///
+/// Two servers that act alike need not get the same numbers. That costs a search some states, and
+/// loses no run.
 #[test]
 fn prop_a_step_commutes_with_renumbering_read_rounds() {
     fn law(start: Start, script: Vec<Turn>) {
-        let mut server = start.server();
+        let mut twins = RoundTwins::of(start.server());
         for turn in script {
-            let (chosen, draw) = turn.resolve(&server.node);
-            let mut moved = server.clone();
-            let by = moved.node.renumber_rounds();
-            let less = |stamp: &mut Stamp| stamp.round = stamp.round.saturating_sub(by);
-            let mut moved_move = chosen.clone();
-            if let Move::Input(Input::Receive(envelope)) = &mut moved_move
-                && matches!(envelope.message.body, Body::AppendEntriesReply(_))
-            {
-                less(&mut envelope.message.stamp);
-            }
-            let moved_outcome = play(&mut moved, (moved_move, draw));
-            let mut outcome = play(&mut server, (chosen, draw));
-            outcome.request.iter_mut().for_each(|request| less(&mut request.message.stamp));
-            assert_eq!(moved_outcome, outcome);
-            let mut node = server.node.clone();
-            let (all, rest) = (node.renumber_rounds(), moved.node.renumber_rounds());
-            assert!(all == by + rest || !node.is_leader(), "{by} and {rest} are not {all}");
-            assert_eq!(node, moved.node);
+            twins.play(turn.resolve(&twins.real.node));
         }
     }
     check(5_000, law as fn(Start, Vec<Turn>));
+}
+
+/// The only voter serves a read without a request. The next read joins that read's round, which
+/// renumbering has already lowered.
+#[test]
+fn a_read_may_join_a_renumbered_round_that_no_request_has_carried() {
+    let mut leader = Setup { configuration: voters(&[1]), ..Setup::default() }.start();
+    leader.time_out();
+    leader.sync();
+    let mut twins = RoundTwins::of(leader);
+
+    // A request carries round 1, and none carries round 2.
+    twins.play((Move::Input(ask_for(&[2], &[1, 3])), 0));
+    twins.play((Move::Input(read(1)), 0));
+    twins.play((Move::Poll(n(3), ALL), 0));
+    twins.play((Move::Input(read(2)), 0));
+
+    // n2 catches up and becomes a voter, so the next read has to wait.
+    twins.play((Move::Input(Input::Persisted(twins.real.node.last_write())), 0));
+    twins.play((Move::Input(message_from(2, 1, accepted(2))), 0));
+    twins.play((Move::Input(read(3)), 0));
+
+    // Renumbering leaves both numbers as they are, so a search keeps two states for one.
+    let round_of_read = |server: &Server| server.leadership().reads[0].round;
+    assert_eq!(round_of_read(&twins.real), 2);
+    assert_eq!(round_of_read(&twins.renumbered), 1);
+    assert_eq!(twins.real.node.clone().renumber_rounds(), 0);
+
+    // At both servers, only an answer of the read's own round confirms it.
+    twins.play((Move::Poll(n(2), ALL), 0));
+    for (round, waiting_reads) in [(1, 1), (2, 0)] {
+        let stamp = Stamp { round, sent: None };
+        let message = Message { stamp, ..Message::new(Term(1), accepted(2)) };
+        let answer = Envelope { from: n(2), to: n(1), message };
+        twins.play((Move::Input(Input::Receive(answer)), 0));
+
+        assert_eq!(twins.renumbered.leadership().reads.len(), waiting_reads);
+    }
 }
 
 /// The numbers must not grow without limit while a leader serves reads.
@@ -177,11 +273,41 @@ fn renumbered_read_rounds_stay_small() {
     }
 }
 
-/// The law of `Rename`: the rules only compare ids.
+/// Distinct new names for the servers of a script, from all 64 bits.
+#[derive(Clone, Debug)]
+struct Names(Vec<NodeId>);
+
+impl Arbitrary for Names {
+    fn arbitrary(g: &mut Gen) -> Names {
+        let mut dice = Dice::of(g);
+
+        // Code that keeps only some bits of an id confuses two names that agree in those bits.
+        // Independent names hardly ever agree, so all names share the bits outside a mask. A mask
+        // has at least three bits, which is room for five names.
+        let shift = dice.below(62);
+        let high_bits = u64::MAX << shift;
+        let low_bits = u64::MAX >> shift;
+        let mask = dice.pick(&[u64::MAX, high_bits, high_bits, low_bits, 0b111 << shift]);
+
+        let any = dice.next();
+        let shared = dice.pick(&[any, any, 0, u64::MAX]) & !mask;
+
+        let mut names = Vec::new();
+        while names.len() < SERVERS {
+            let name = NodeId(shared | (dice.next() & mask));
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        Names(names)
+    }
+}
+
+/// The law of `Rename`: the rules only ask whether two ids are equal.
 #[test]
 fn prop_a_step_commutes_with_renaming_the_servers() {
-    fn law(start: Start, script: Vec<Turn>) {
-        let other_name = |id: NodeId| NodeId(20 - id.0);
+    fn law(start: Start, script: Vec<Turn>, Names(names): Names) {
+        let other_name = |id: NodeId| names[id.0 as usize - 1];
         let mut server = start.server();
         for turn in script {
             let (chosen, draw) = turn.resolve(&server.node);
@@ -234,5 +360,5 @@ fn prop_a_step_commutes_with_renaming_the_servers() {
             assert_eq!((node, comparable(outcome)), (moved.node, comparable(moved_outcome)));
         }
     }
-    check(2_000, law as fn(Start, Vec<Turn>));
+    check(2_000, law as fn(Start, Vec<Turn>, Names));
 }

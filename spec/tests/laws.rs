@@ -14,6 +14,7 @@ use quorate_spec::small::Set;
 use quorate_spec::{
     Body, Configuration, Entries, EntryId, Gate, Index, Kind, NodeId, Sound, Target, Term, WriteId,
 };
+use quorate_test_seed::with_chosen_seeds;
 
 /// Entries from an untrusted sender: a few runs and configurations with likely and hostile values.
 #[derive(Clone, Debug)]
@@ -166,7 +167,7 @@ impl Arbitrary for Change {
 /// The configurations before and after a change need not intersect. The test finds an example of
 /// each.
 #[test]
-fn quorums_intersect_throughout_a_joint_consensus_change() {
+fn prop_quorums_intersect_throughout_a_joint_consensus_change() {
     let simple = |voters: &Set<NodeId>| Configuration::of(voters.iter().copied());
     let joint = |old: &Set<NodeId>, new: &Set<NodeId>| {
         let target = Target { voters: new.clone(), ..Target::default() };
@@ -184,9 +185,16 @@ fn quorums_intersect_throughout_a_joint_consensus_change() {
         ];
         pairs.iter().all(|(a, b)| quorums_intersect(&Sound, a, b)) && between.leave() == after
     };
-    let mut g = Gen::from_size_and_seed(60, 3);
-    let changes: Vec<Change> = (0..2_000).map(|_| Change::arbitrary(&mut g)).collect();
-    assert!(changes.iter().cloned().all(law));
+
+    let mut changes = Vec::new();
+    for seed in with_chosen_seeds([3]) {
+        let mut g = Gen::from_size_and_seed(60, seed);
+        changes.extend((0..2_000).map(|_| Change::arbitrary(&mut g)));
+    }
+    for change in &changes {
+        assert!(law(change.clone()), "{change:?}");
+    }
+
     let straight = |c: &&Change| !quorums_intersect(&Sound, &simple(&c.0), &simple(&c.1));
     assert!(
         changes.iter().filter(straight).count() > 100,

@@ -4,7 +4,10 @@
 use crate::common::dice::{Dice, check};
 use crate::common::{entries, entry, voters};
 use quickcheck::{Arbitrary, Gen};
-use quorate_spec::{Configuration, Entries, EntryId, Index, Log, NodeId, Snapshot, Term};
+use quorate_spec::{
+    Configuration, Durable, Entries, EntryId, HardState, Index, Log, NodeId, Snapshot, Term,
+};
+use quorate_test_seed::with_chosen_seeds;
 
 /// A change of a log.
 #[derive(Clone, Debug)]
@@ -229,15 +232,10 @@ fn prop_ids_after_an_index_are_the_rest_of_all_ids() {
     check(300, law as fn(Vec<Change>));
 }
 
-/// The claims compare logs run by run. Here they are compared with their definitions, entry by entry.
-#[test]
-fn claims_that_compare_runs_agree_with_a_comparison_of_entries() {
-    use quorate_spec::property::restart::durable_index_sound;
-    use quorate_spec::property::step::truncate_only_on_conflict;
-    use quorate_spec::{Durable, HardState, Instant, Moment, Protocol, Sound};
-
-    let mut dice = Dice(40);
-    let mut disk = || {
+/// 20,000 pairs of disks, each with a short log that may be compacted.
+fn pairs_of_disks(seed: u64) -> impl Iterator<Item = (Durable, Durable)> {
+    let mut dice = Dice(seed);
+    let mut disk = move || {
         let mut terms: Vec<u64> = (0..dice.below(7)).map(|_| 1 + dice.below(3)).collect();
         terms.sort_unstable();
         let mut log = Log::new(voters(&[1]));
@@ -245,12 +243,22 @@ fn claims_that_compare_runs_agree_with_a_comparison_of_entries() {
         log.compact(Index(dice.below(5)));
         Durable { hard_state: HardState::default(), log }
     };
+
+    (0..20_000).map(move |_| (disk(), disk()))
+}
+
+/// The claims compare logs run by run. Here they are compared with their definitions, entry by entry.
+#[test]
+fn prop_claims_that_compare_runs_agree_with_a_comparison_of_entries() {
+    use quorate_spec::property::restart::durable_index_sound;
+    use quorate_spec::property::step::truncate_only_on_conflict;
+    use quorate_spec::{Instant, Moment, Protocol, Sound};
+
     let protocol = Protocol { rules: Sound, params: crate::common::params() };
     let moment = Moment { now: Instant(0), draw: 0 };
     let node = |disk: &Durable| protocol.start(crate::common::n(1), disk.clone(), moment);
     let mut seen = std::collections::BTreeSet::new();
-    for _ in 0..20_000 {
-        let (a, b) = (disk(), disk());
+    for (a, b) in with_chosen_seeds([40]).into_iter().flat_map(pairs_of_disks) {
         let (was, is) = (&a.log, &b.log);
         let (both, last) = (was.base().index.max(is.base().index), was.last().index);
         let agree = last <= is.last().index && was.known(both, last).eq(is.known(both, last));

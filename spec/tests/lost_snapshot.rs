@@ -2,11 +2,13 @@
 //! each snapshot really holds, which the protocol never sees. Each rule is broken once, and a claim must fail.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use quorate_spec::lost_snapshot::{LostSnapshotRules, copy, is_copy};
 use quorate_spec::{
     Body, Durable, EntryId, Envelope, Index, Input, Log, Message, Params, Snapshot, Sound,
 };
+use quorate_test_seed::with_chosen_seeds;
 
 use crate::common::dice::Dice;
 use crate::common::{E, Server, entry, install, n, params, voters};
@@ -219,9 +221,14 @@ impl Run<'_> {
     }
 }
 
+const USUAL_SEEDS: Range<u64> = 0..300;
+
 /// The first claim that fails, or how many snapshots a copy has replaced.
-fn check(rules: &dyn LostSnapshotRules) -> Result<u64, Broken> {
-    (0..300).try_fold(0, |repairs, seed| {
+fn check(
+    rules: &dyn LostSnapshotRules,
+    seeds: impl IntoIterator<Item = u64>,
+) -> Result<u64, Broken> {
+    seeds.into_iter().try_fold(0, |repairs, seed| {
         let (mut run, mut dice) = (Run::new(rules), Dice(seed));
         (0..250).try_for_each(|_| run.act(&mut dice))?;
         run.heal(&[0, 1, 2][seed as usize % 2..]).map(|()| repairs + run.repairs)
@@ -230,7 +237,7 @@ fn check(rules: &dyn LostSnapshotRules) -> Result<u64, Broken> {
 
 #[test]
 fn prop_servers_that_lose_their_snapshots_keep_every_claim() {
-    let repairs = check(&Sound).unwrap();
+    let repairs = check(&Sound, with_chosen_seeds(USUAL_SEEDS)).unwrap();
     assert!(repairs > 500, "only {repairs} repairs");
 }
 
@@ -241,7 +248,7 @@ macro_rules! mutant {
         impl LostSnapshotRules for Mutant {
             $guard
         }
-        check(&Mutant)
+        check(&Mutant, USUAL_SEEDS)
     }};
 }
 

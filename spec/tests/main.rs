@@ -10,6 +10,7 @@ mod claims;
 mod common;
 mod commuting_laws;
 mod diagram;
+mod disk_laws;
 mod durability;
 mod effects;
 mod elections;

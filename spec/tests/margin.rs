@@ -3,6 +3,7 @@
 
 use quorate_spec::property::refines::keeps_margin;
 use quorate_spec::{Duration, Lease, Params};
+use quorate_test_seed::with_chosen_seeds;
 
 use crate::common::dice::Dice;
 use crate::common::params;
@@ -17,8 +18,8 @@ fn magnitude(dice: &mut Dice, bits: u64) -> u64 {
 }
 
 /// Election timeouts, each with its longest lease.
-fn longest_leases() -> impl Iterator<Item = (u64, Lease)> {
-    let mut dice = Dice(12);
+fn longest_leases(seed: u64) -> impl Iterator<Item = (u64, Lease)> {
+    let mut dice = Dice(seed);
     (0..200_000).map(move |_| {
         let (timeout, granularity) = (magnitude(&mut dice, 64), magnitude(&mut dice, 64));
         let bits = dice.pick(&[20, 20, 32]);
@@ -39,9 +40,9 @@ fn lease_ends_first(timeout: u64, Lease { duration, drift_ppm, granularity }: Le
 }
 
 #[test]
-fn the_longest_lease_ends_before_the_promise_and_a_longer_one_does_not() {
+fn prop_the_longest_lease_ends_before_the_promise_and_a_longer_one_does_not() {
     let mut lengths = std::collections::BTreeSet::new();
-    for (timeout, lease) in longest_leases() {
+    for (timeout, lease) in with_chosen_seeds([12]).into_iter().flat_map(longest_leases) {
         let kept = |lease| {
             let params = Params { election_timeout: Duration(timeout), ..params() };
             (

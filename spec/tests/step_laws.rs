@@ -8,14 +8,8 @@ use crate::common::play::{Outcome, play};
 use crate::common::script::{Move, Start, Turn};
 use crate::common::{E, HEARTBEAT, Server, Setup};
 use quickcheck::{Arbitrary, Gen};
-use quorate_spec::property::release::{
-    message_term_persisted, vote_durability, vote_in, vote_once_per_term,
-};
 use quorate_spec::role::{TRANSITIONS, Transition};
-use quorate_spec::{
-    AppendOutcome, Body, Effects, EntryId, Envelope, Gate, Input, Instant, Kind, Limit, Moment,
-    Node, Outgoing, Refusal, RoleName,
-};
+use quorate_spec::{Effects, Instant, Kind, Limit, Moment, Node, Refusal, RoleName};
 
 /// Checks what holds for every server at any time, whatever it has received.
 fn assert_legal(node: &Node) {
@@ -201,54 +195,6 @@ fn prop_replaying_a_prefix_of_the_writes_gives_the_state_at_that_write() {
         }
     }
     check(2_000, law as fn(Start, Vec<Turn>));
-}
-
-/// The entry that this message claims to be on its sender's disk, as the sender knows it.
-fn acknowledged(node: &Node, outgoing: &Outgoing) -> Option<EntryId> {
-    let Body::AppendEntriesReply(AppendOutcome::Accepted { match_index: index }) =
-        outgoing.message.body
-    else {
-        return None;
-    };
-    // The term of a compacted entry is no longer known.
-    Some(EntryId { term: node.log().term_at(index)?, index })
-}
-
-/// Rules P1, P2: the disk supports every message that leaves the gate.
-///
-/// The random inputs include leaders that cannot exist. Such a leader may have replaced
-/// acknowledged entries, and then the log in memory has changed too.
-#[test]
-fn prop_every_message_that_is_sent_is_backed_by_the_disk() {
-    fn law(start: Start, script: Vec<Turn>) {
-        let mut server = start.server();
-        let (mut gate, mut last_vote) = (Gate::default(), None);
-        for turn in script {
-            let (chosen, draw) = turn.resolve(&server.node);
-            let mut free = Vec::new();
-            if let Move::Input(Input::Persisted(id)) = chosen {
-                while server.writes.front().is_some_and(|persist| persist.id <= id) {
-                    server.disk.apply(&server.writes.pop_front().unwrap().write);
-                }
-                free = gate.persisted(id);
-            }
-            let outcome = play(&mut server, (chosen, draw));
-            let (disk, node) = (&server.disk, &server.node);
-            let said = outcome.outgoing().map(|item| (acknowledged(node, &item), item));
-            free.extend(said.filter_map(|(ack, item)| gate.pass(item.needs, (ack, item))));
-            for (ack, Outgoing { to, message, .. }) in free {
-                let envelope = Envelope { from: node.id(), to, message };
-                let lost = ack.is_some_and(|id| !disk.log.covers(id) && node.log().contains(id));
-                let kept = message_term_persisted(&envelope, disk)
-                    && vote_in(&envelope).is_none_or(|vote| {
-                        vote_durability(vote, disk) && vote_once_per_term(vote, last_vote)
-                    });
-                assert!(kept && !lost, "{envelope:?} is not covered by {disk:?}");
-                last_vote = vote_in(&envelope).or(last_vote);
-            }
-        }
-    }
-    check(5_000, law as fn(Start, Vec<Turn>));
 }
 
 /// The model needs this to keep the number of states finite.

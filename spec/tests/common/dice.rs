@@ -1,10 +1,11 @@
-//! QuickCheck with fixed seeds, and a random number generator for dependent values.
+//! QuickCheck with a repeatable seed, and a random number generator for dependent values.
 
 use quickcheck::{Arbitrary, Gen, QuickCheck, Testable};
+use quorate_test_seed::chosen_seed_or;
 
-/// Checks a law with this many random values. Every run uses the same values.
+/// Checks a law with this many random values. Only `QUORATE_SEED` changes them.
 pub(crate) fn check<A: Testable>(tests: u64, law: A) {
-    let rng = Gen::from_size_and_seed(60, 0x0071_0a7e);
+    let rng = Gen::from_size_and_seed(60, chosen_seed_or(0x0071_0a7e));
     QuickCheck::new().rng(rng).tests(tests).max_tests(tests * 2).quickcheck(law);
 }
 

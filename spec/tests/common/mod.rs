@@ -10,8 +10,9 @@ pub(crate) mod script;
 pub(crate) mod server;
 
 use quorate_spec::{
-    AppendOutcome, Body, Configuration, Duration, Effects, Entries, EntryId, Index, Input, Instant,
-    Limit, Log, NodeId, Params, ReadAnswer, Refusal, Snapshot, Target, Term, Token, WriteId,
+    AppendOutcome, Body, Configuration, Duration, Effects, Entries, EntryId, Envelope, Index,
+    Input, Instant, Limit, Log, Message, NodeId, Params, ReadAnswer, Refusal, Snapshot, Target,
+    Term, Token, WriteId,
 };
 
 pub(crate) use server::{Server, Setup};
@@ -128,6 +129,12 @@ pub(crate) fn stale() -> Body {
 /// An InstallSnapshot that covers everything up to `last`.
 pub(crate) fn install(last: EntryId, configuration: Configuration) -> Body {
     Body::InstallSnapshot { snapshot: Snapshot::new(last, configuration) }
+}
+
+/// The arrival of a message at n1.
+pub(crate) fn message_from(sender: u64, term: u64, body: Body) -> Input {
+    let message = Message::new(Term(term), body);
+    Input::Receive(Envelope { from: n(sender), to: n(1), message })
 }
 
 /// A client's request for a read with this token.

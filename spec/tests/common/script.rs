@@ -13,6 +13,9 @@ use super::{E, HEARTBEAT, Server, Setup, accepted, joint, params, pre_vote_reply
 /// When the server's clock starts. Tests shift times, so this is far from 0.
 pub(crate) const BEGIN: u64 = 100_000;
 
+/// A script names only the servers n1 to n5.
+pub(crate) const SERVERS: usize = 5;
+
 /// A random server to start from: its configuration, log and parameters.
 #[derive(Clone, Debug)]
 pub(crate) struct Start(Dice);

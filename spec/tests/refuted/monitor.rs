@@ -12,6 +12,7 @@ use quorate_spec::{
     Instant, Kind, Lease, Message, Moment, Node, NodeId, Params, Protocol, Refusal, Rules, Sound,
     Term, WriteId,
 };
+use quorate_test_seed::chosen_seed_or;
 
 use super::{VotesAgain, broken_rules};
 use crate::common::dice::Dice;
@@ -19,6 +20,9 @@ use crate::common::script::{BEGIN, Move, Start, Turn, some_added_input};
 use crate::common::*;
 
 type Checked = Result<(), Box<BrokenStep>>;
+
+/// The scripts of this seed reach every broken rule. Those of most other seeds miss one.
+const USUAL_SEED: u64 = 40;
 
 /// Server n1 under these rules, with a monitor.
 struct Watched<R> {
@@ -90,10 +94,10 @@ impl<R: Rules> Watched<R> {
 }
 
 /// Plays seeded random scripts, with added inputs between their turns, until the monitor objects.
-fn random_scripts<R: Rules>(rules: impl Fn() -> R, scripts: usize) -> Checked {
-    let random = &mut Gen::from_size_and_seed(60, 40);
-    let dice = &mut Dice(40);
-    for script in 0..scripts {
+fn random_scripts<R: Rules>(rules: impl Fn() -> R, seed: u64) -> Checked {
+    let random = &mut Gen::from_size_and_seed(60, seed);
+    let dice = &mut Dice(seed);
+    for script in 0..10_000 {
         let begun = Start::arbitrary(random).server();
         let mut server = Watched::start(rules(), begun.protocol.params, begun.disk)?;
         if script % 3 > 0 {
@@ -114,7 +118,7 @@ fn random_scripts<R: Rules>(rules: impl Fn() -> R, scripts: usize) -> Checked {
 
 #[test]
 fn prop_no_input_makes_the_monitor_stop_a_correct_server() {
-    assert_eq!(random_scripts(|| Sound, 10_000), Ok(()));
+    assert_eq!(random_scripts(|| Sound, chosen_seed_or(USUAL_SEED)), Ok(()));
 }
 
 type Allowed = Result<(), Refusal>;
@@ -148,7 +152,7 @@ broken_rules! {
 #[test]
 fn the_monitor_names_the_guard_of_each_broken_rule() {
     fn guard<R: Rules>(rules: impl Fn() -> R) -> Option<&'static str> {
-        random_scripts(rules, 10_000).err()?.finding().guard
+        random_scripts(rules, USUAL_SEED).err()?.finding().guard
     }
     assert_eq!(guard(|| VotesInPromise), Some("promise_permits_vote"));
     assert_eq!(guard(|| CampaignsInPromise), Some("promise_permits_campaign"));
