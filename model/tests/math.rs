@@ -1,5 +1,5 @@
 //! Compares every formula with a simple brute-force calculation and with the transition functions.
-//! All random numbers have fixed seeds, so no test can fail by chance.
+//! All random numbers have fixed seeds, so no test can fail by chance. `QUORATE_SEED` reseeds only the exact laws.
 
 #![allow(missing_docs)]
 
@@ -12,6 +12,7 @@ use quorate_lab::math::jitter::{self, Setting};
 use quorate_lab::math::latency::Fleet;
 use quorate_lab::math::quorum::{self, Splits, VoterChange};
 use quorate_spec::{Duration, ParamsError};
+use quorate_test_seed::chosen_seed_or;
 
 use crate::common::{quorate_model, refusal};
 
@@ -20,7 +21,7 @@ use crate::common::{quorate_model, refusal};
 const FAR: f64 = 4.0;
 
 fn check<A: Testable>(tests: u64, law: A) {
-    let rng = Gen::from_size_and_seed(60, 0x0071_0a7e);
+    let rng = Gen::from_size_and_seed(60, chosen_seed_or(0x0071_0a7e));
     QuickCheck::new().rng(rng).tests(tests).max_tests(tests * 2).quickcheck(law);
 }
 
@@ -51,7 +52,7 @@ fn binomial_coefficients_follow_pascals_rule() {
 }
 
 #[test]
-fn the_probability_of_k_events_agrees_with_counting_subsets() {
+fn prop_the_probability_of_k_events_agrees_with_counting_subsets() {
     fn law(numbers: Vec<u16>, k: u8) -> bool {
         let p = probabilities(&numbers);
         let k = usize::from(k) % (p.len() + 1);
@@ -61,7 +62,7 @@ fn the_probability_of_k_events_agrees_with_counting_subsets() {
 }
 
 #[test]
-fn the_formula_for_equal_probabilities_agrees_with_the_general_one() {
+fn prop_the_formula_for_equal_probabilities_agrees_with_the_general_one() {
     fn law(n: u8, k: u8, p: u16) -> bool {
         let (n, p) = (n % 12, f64::from(p) / f64::from(u16::MAX));
         let k = k % (n + 1);
@@ -211,7 +212,7 @@ fn fleet(servers: u64, slow: u64, factor: f64) -> Fleet {
 }
 
 #[test]
-fn the_commit_probability_agrees_with_counting_quorums() {
+fn prop_the_commit_probability_agrees_with_counting_quorums() {
     fn law(servers: u8, slow: u8, factor: u8, ticks: u16) -> bool {
         let servers = 1 + u64::from(servers) % 9;
         let slow = u64::from(slow) % servers;

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use quorate_campaign::register::{Action, EMPTY, Operation, Outcome, Value, check};
+use quorate_test_seed::chosen_seed_or;
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 
 /// An operation of client 1 that begins and ends at these moments.
@@ -157,13 +158,13 @@ fn histories() -> impl Strategy<Value = Vec<Operation>> {
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 20_000,
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        rng_seed: proptest::test_runner::RngSeed::Fixed(chosen_seed_or(1)),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
 
     #[test]
-    fn the_history_checker_agrees_with_stateright(history in histories()) {
+    fn prop_the_history_checker_agrees_with_stateright(history in histories()) {
         let verdict = check(&history);
         prop_assert_eq!(verdict.is_ok(), is_linearizable(&history));
         // The reported part of a wrong history is wrong by itself.

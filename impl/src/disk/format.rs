@@ -336,6 +336,7 @@ impl ByteReader<'_> {
 #[cfg(test)]
 mod tests {
     use quickcheck::{Arbitrary, Gen, QuickCheck, Testable};
+    use quorate_test_seed::chosen_seed_or;
 
     use super::*;
 
@@ -408,7 +409,7 @@ mod tests {
     }
 
     fn check(law: impl Testable) {
-        QuickCheck::new().rng(Gen::from_size_and_seed(100, 1)).quickcheck(law);
+        QuickCheck::new().rng(Gen::from_size_and_seed(100, chosen_seed_or(1))).quickcheck(law);
     }
 
     #[test]

@@ -117,6 +117,7 @@ fn written(table: &SessionTable) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use quickcheck::{Arbitrary, Gen, QuickCheck};
+    use quorate_test_seed::chosen_seed_or;
 
     use super::*;
 
@@ -154,7 +155,7 @@ mod tests {
             }
             true
         }
-        let rng = Gen::from_size_and_seed(100, 1);
+        let rng = Gen::from_size_and_seed(100, chosen_seed_or(1));
         QuickCheck::new().rng(rng).tests(5_000).quickcheck(law as fn(Bytes) -> bool);
     }
 

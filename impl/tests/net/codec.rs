@@ -14,6 +14,7 @@ use quorate_spec::{
     Index, Input, Instant, Limit, Message, Moment, NodeId, Params, Protocol, Snapshot, Sound, Term,
     Token,
 };
+use quorate_test_seed::{chosen_seed_or, with_chosen_seeds};
 
 const LIMIT: usize = 1 << 20;
 
@@ -159,7 +160,10 @@ fn bytes_of(packet: &Packet) -> Vec<u8> {
 }
 
 fn seeded(tests: u64) -> QuickCheck {
-    QuickCheck::new().rng(Gen::from_size_and_seed(100, 1)).tests(tests).max_tests(tests)
+    QuickCheck::new()
+        .rng(Gen::from_size_and_seed(100, chosen_seed_or(1)))
+        .tests(tests)
+        .max_tests(tests)
 }
 
 #[test]
@@ -274,8 +278,8 @@ fn prop_no_message_makes_a_node_panic() {
     let params = Params::new(Duration(100), Duration(10));
     let protocol = Protocol { rules: Sound, params };
     let (mut taken, mut refused) = (0, 0);
-    for life in 0..200 {
-        let mut g = Gen::from_size_and_seed(30, life);
+    for (life, seed) in (0..).zip(with_chosen_seeds(0..200)) {
+        let mut g = Gen::from_size_and_seed(30, seed);
         let durable = Durable::genesis(Configuration::of((1..=3).map(NodeId)));
         let moment = |now| Moment { now: Instant(now), draw: now };
         let mut node = protocol.start(NodeId(1), durable, moment(life));

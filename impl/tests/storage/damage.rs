@@ -9,6 +9,7 @@ use proptest::test_runner::{RngSeed, TestRunner};
 use quorate::disk::OpenError;
 use quorate::storage::conformance::{self, Script, ScriptAction};
 use quorate::storage::{Storage, StorageError};
+use quorate_test_seed::chosen_seed_or;
 use tokio::runtime::Runtime;
 
 use crate::copies::Copies;
@@ -77,7 +78,7 @@ fn prop_a_directory_with_a_flipped_bit_is_refused_or_unchanged() {
     let (original, script) = runtime.block_on(written(&actions()));
     let config = ProptestConfig {
         cases: 150,
-        rng_seed: RngSeed::Fixed(1),
+        rng_seed: RngSeed::Fixed(chosen_seed_or(1)),
         failure_persistence: None,
         ..ProptestConfig::default()
     };

@@ -8,6 +8,7 @@ use quorate::disk::OpenError;
 use quorate::storage::Storage;
 use quorate::storage::conformance::{self, Script, ScriptAction};
 use quorate_spec::WriteId;
+use quorate_test_seed::chosen_seed_or;
 use tokio::runtime::Runtime;
 
 use crate::copies::Copies;
@@ -111,7 +112,7 @@ fn is_damaged<T>(opened: &Result<T, OpenError>) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 12,
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        rng_seed: proptest::test_runner::RngSeed::Fixed(chosen_seed_or(1)),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]

@@ -258,6 +258,7 @@ pub(crate) fn check_any_bytes(bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use quorate_test_seed::chosen_seed_or;
 
     use super::*;
 
@@ -304,13 +305,13 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig {
-            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+            rng_seed: proptest::test_runner::RngSeed::Fixed(chosen_seed_or(1)),
             failure_persistence: None,
             ..ProptestConfig::default()
         })]
 
         #[test]
-        fn any_bytes_are_read_alike_however_they_arrive(
+        fn prop_any_bytes_are_read_alike_however_they_arrive(
             text in r#"(\*[12]\r\n|\$1\r\na\r\n|\$1\r\na\r\n|\r\n|[-*$0-2ax"'\\ \n]){0,24}"#
         ) {
             check_any_bytes(text.as_bytes());

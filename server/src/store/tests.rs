@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use quorate::{EntryId, Index, Term};
+use quorate_test_seed::chosen_seed_or;
 use serde_bytes::Bytes;
 
 use super::effects::OUT_OF_MEMORY;
@@ -224,13 +225,13 @@ fn operation() -> impl Strategy<Value = Op<'static>> {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        rng_seed: proptest::test_runner::RngSeed::Fixed(chosen_seed_or(1)),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
 
     #[test]
-    fn a_node_that_restores_a_snapshot_after_each_entry_ends_like_any_other(
+    fn prop_a_node_that_restores_a_snapshot_after_each_entry_ends_like_any_other(
         log in prop::collection::vec((1..20_u64, any::<bool>(), prop::collection::vec(operation(), 0..4)), 1..30)
     ) {
         let write = |(place, (time, is_transaction, operations))| entry(3 * place + time, 700, is_transaction, operations);
@@ -248,7 +249,7 @@ proptest! {
     }
 
     #[test]
-    fn the_reader_of_backups_accepts_only_what_was_written(place in 0..146_usize, byte: u8, cut in 0..3_usize) {
+    fn prop_the_reader_of_backups_accepts_only_what_was_written(place in 0..146_usize, byte: u8, cut in 0..3_usize) {
         let mut bytes = include_bytes!("../../tests/fixtures/9e12f47/snapshot")[8..].to_vec();
         bytes[place] = byte;
         backup::check_any_bytes(&bytes[..bytes.len() - cut]);

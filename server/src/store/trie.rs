@@ -219,6 +219,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
+    use quorate_test_seed::chosen_seed_or;
 
     use super::*;
 
@@ -229,13 +230,13 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig {
             cases: 24,
-            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+            rng_seed: proptest::test_runner::RngSeed::Fixed(chosen_seed_or(1)),
             failure_persistence: None,
             ..ProptestConfig::default()
         })]
 
         #[test]
-        fn a_set_behaves_like_an_ordered_map_and_its_clones_stay(
+        fn prop_a_set_behaves_like_an_ordered_map_and_its_clones_stay(
             changes in prop::collection::vec((0..600_u16, prop::option::weighted(0.7, any::<u8>())), 0..1_500),
             count in 1..40_usize,
         ) {

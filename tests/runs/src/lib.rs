@@ -14,7 +14,7 @@
 //! | `recording` | decides when a saved run is replaced |
 //!
 //! `QUORATE_SCALE=100 cargo test -p quorate-random-runs` tries a hundred times as many runs.
-//! `QUORATE_SEED=2` draws other runs.
+//! `QUORATE_SEED=2` adds as many other runs.
 
 mod recording;
 mod search;

@@ -11,6 +11,7 @@ use quorate_lab::simulation::report::tell;
 use quorate_lab::simulation::{
     ClusterState, EventCounts, FailedRun, Finding, Settled, Setup, SimulationTrace, Watch, run,
 };
+use quorate_test_seed::with_chosen_seeds;
 
 use crate::strategy::Traces;
 
@@ -122,17 +123,24 @@ impl Search {
     /// Requires that every run succeeds: first the earlier failures whose seeds are in
     /// `regressions`, then random runs. `QUORATE_SCALE` multiplies their number.
     ///
-    /// The runs are the same every time, unless `QUORATE_SEED` chooses others. Tests demand that
-    /// rare events have happened, and other runs may lack such an event by chance.
+    /// Tests demand that rare events have happened, and other runs may lack such an event by chance.
+    /// So the usual runs are the same every time, and `QUORATE_SEED` adds as many others.
     ///
     /// # Panics
     /// With a report on the shortest failing run, or if `QUORATE_SEED` is not a number.
     #[must_use]
     pub fn holds(&self, regressions: &'static str) -> Seen {
-        let scale = std::env::var("QUORATE_SCALE").ok().and_then(|text| text.parse().ok());
-        let seed = std::env::var("QUORATE_SEED")
-            .map_or(1, |text| text.parse().expect("QUORATE_SEED is a number"));
+        let mut all = Seen::default();
+        for seed in with_chosen_seeds([1]) {
+            let seen = self.holds_under(seed, regressions);
+            all.counts.absorb(&seen.counts);
+            all.settled.extend(seen.settled);
+        }
+        all
+    }
 
+    fn holds_under(&self, seed: u64, regressions: &'static str) -> Seen {
+        let scale = std::env::var("QUORATE_SCALE").ok().and_then(|text| text.parse().ok());
         let persistence = FileFailurePersistence::Direct(regressions);
         let config = Config {
             cases: self.runs * scale.unwrap_or(1),

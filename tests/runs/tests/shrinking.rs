@@ -2,9 +2,12 @@
 
 #![allow(clippy::unwrap_used, missing_docs)]
 
-use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
+use proptest::test_runner::{
+    Config, RngAlgorithm, RngSeed, TestCaseError, TestError, TestRng, TestRunner,
+};
 use quorate_lab::simulation::{Scenario, Setup, SimulationTrace, TraceStep, Verb, run};
 use quorate_random_runs::Traces;
+use quorate_test_seed::chosen_seed;
 
 const TRACES: Traces = Traces { servers: 5, steps: 1000..2000, scenario: Scenario::Faults };
 
@@ -31,7 +34,7 @@ fn prop_a_trace_survives_writing_and_reading() {
     let setup = Setup::sound(5, Scenario::LeasedMembership);
     // This scenario uses every verb.
     let traces = Traces { scenario: setup.scenario, ..TRACES };
-    runner(20)
+    law_runner(20)
         .run(&traces, |trace| {
             assert_eq!(SimulationTrace::parse(&trace.file(&setup)).unwrap(), (setup, trace));
             Ok(())
@@ -43,7 +46,7 @@ fn prop_a_trace_survives_writing_and_reading() {
 fn prop_the_same_trace_gives_the_same_run() {
     let setup = Setup::sound(5, Scenario::LeasedMembership);
     let traces = Traces { scenario: setup.scenario, ..TRACES };
-    runner(5)
+    law_runner(5)
         .run(&traces, |trace| {
             assert_eq!(run(&setup, &trace), run(&setup, &trace));
             Ok(())
@@ -68,8 +71,18 @@ fn shrink(holds: impl Fn(&SimulationTrace) -> bool) -> SimulationTrace {
     }
 }
 
+/// Draws the same traces as [`runner`], unless `QUORATE_SEED` chooses others.
+fn law_runner(cases: u32) -> TestRunner {
+    match chosen_seed() {
+        Some(seed) => TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..config(cases) }),
+        None => runner(cases),
+    }
+}
+
 fn runner(cases: u32) -> TestRunner {
-    let config =
-        Config { cases, max_shrink_iters: 20_000, failure_persistence: None, ..Config::default() };
-    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
+    TestRunner::new_with_rng(config(cases), TestRng::deterministic_rng(RngAlgorithm::ChaCha))
+}
+
+fn config(cases: u32) -> Config {
+    Config { cases, max_shrink_iters: 20_000, failure_persistence: None, ..Config::default() }
 }

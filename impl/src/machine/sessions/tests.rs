@@ -8,6 +8,7 @@ use std::io::{self, Read, Write};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use quorate_spec::{EntryId, Index, Term};
+use quorate_test_seed::chosen_seed_or;
 
 use super::*;
 use crate::storage::record::Payload;
@@ -209,10 +210,16 @@ fn agrees(mut subject: impl Subject, script: &Script) -> Result<(), TestCaseErro
     Ok(())
 }
 
+const USUAL_SEED: u64 = 1;
+
 fn runner() -> TestRunner {
+    runner_with(chosen_seed_or(USUAL_SEED))
+}
+
+fn runner_with(seed: u64) -> TestRunner {
     TestRunner::new(Config {
         cases: 2_000,
-        rng_seed: RngSeed::Fixed(1),
+        rng_seed: RngSeed::Fixed(seed),
         failure_persistence: None,
         ..Config::default()
     })
@@ -343,6 +350,7 @@ fn at_once(layer: &mut Sessions<Journal>, id: EntryId, bytes: &[u8]) -> CommandO
     Ok(layer.machine.apply(&[Command { id, bytes }]).remove(0))
 }
 
+/// The scripts of another seed may miss a fault by chance.
 #[test]
 fn prop_broken_session_layers_are_caught() {
     for how in [
@@ -354,7 +362,7 @@ fn prop_broken_session_layers_are_caught() {
         How::ExpiresTheOldest,
     ] {
         let broken = || Broken { layer: layer(), how };
-        let found = runner().run(&script(), |script| agrees(broken(), &script));
+        let found = runner_with(USUAL_SEED).run(&script(), |script| agrees(broken(), &script));
         assert!(found.is_err(), "the test does not notice {how:?}");
     }
 }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use quickcheck::{Gen, QuickCheck};
 use quorate_spec::EntryId;
+use quorate_test_seed::chosen_seed_or;
 use serde::Deserialize;
 
 use super::encoding::{decode_answer, decode_command, decode_state, encode_command, encode_state};
@@ -269,7 +270,7 @@ fn prop_damaged_commands_are_decoded_or_refused() {
         )
     }
 
-    let rng = Gen::from_size_and_seed(100, 1);
+    let rng = Gen::from_size_and_seed(100, chosen_seed_or(1));
     QuickCheck::new().rng(rng).quickcheck(law as fn(Vec<(u8, u8)>, u8) -> bool);
 }
 

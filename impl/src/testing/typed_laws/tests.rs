@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use quorate_test_seed::with_chosen_seeds;
+
 use super::*;
 use crate::machine::Command;
 use crate::machine::typed::encoding::{decode_state, encode_state};
@@ -131,7 +133,7 @@ fn stops(command: &[u8]) -> usize {
 #[test]
 fn prop_generated_values_come_back_unchanged_or_are_refused() -> Result<(), String> {
     let mut stored = 0;
-    for seed in RECORDED_SEEDS..RECORDED_SEEDS + 500 {
+    for seed in with_chosen_seeds(RECORDED_SEEDS..RECORDED_SEEDS + 500) {
         let (value, _) = Generator::run(seed);
         let Ok(command) = encode_command::<Latest<OldSample>>(value.clone()) else { continue };
         stored += 1;
@@ -150,7 +152,7 @@ fn prop_generated_values_come_back_unchanged_or_are_refused() -> Result<(), Stri
 #[test]
 fn prop_damaged_values_are_decoded_or_refused() {
     let mut commands = 0;
-    for seed in 0..400 {
+    for seed in with_chosen_seeds(0..400) {
         let (value, mut generator) = Generator::run(seed);
         let Ok(command) = encode_command::<Latest<OldSample>>(value) else { continue };
 
