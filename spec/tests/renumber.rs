@@ -1,8 +1,10 @@
-//! Tests the law of `Renumber`: the rules only compare terms and indices, or take the next one.
+//! Tests the law of `Renumber`: the rules only compare terms and indices, or take a neighbour.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use crate::common::dice::check;
+use crate::common::play::{Outcome, play};
 use crate::common::script::{Move, Start, Turn};
+use crate::common::*;
 use quorate_spec::{
     Body, Effects, Entries, EntryId, Fatal, Index, Input, Limit, Log, Node, Numbers, Outgoing,
     Renumber, Term,
@@ -75,47 +77,84 @@ fn forget_reasons(effects: &mut Effects) {
     effects.fatal = effects.fatal.map(|_| Fatal::CommittedConflict(Index::ZERO));
 }
 
+/// A notice to a removed server carries only the latest configuration's entry. If that was entry 1,
+/// the notice now follows the last added entry, which has the same term.
+fn move_notices_behind_the_added_entries(effects: &mut Effects) {
+    for Outgoing { message, .. } in &mut effects.send {
+        if let Body::AppendEntries { prev, entries, .. } = &mut message.body
+            && prev.index == Index::ZERO
+            && let Some(run) = entries.runs.first()
+        {
+            *prev = EntryId { term: run.term, index: (LATER.index)(Index(1)).previous() };
+        }
+    }
+}
+
+/// Plays one move. A request counts as one of its effects.
+fn effects_of(server: &mut Server, chosen: (Move, u64)) -> Effects {
+    let Outcome { mut effects, request } = play(server, chosen);
+    effects.send.extend(request);
+    effects
+}
+
+/// Plays the move at this server and at a renumbered copy, and compares the results. Returns the
+/// renumbered effects.
+fn assert_commutes(server: &mut Server, (chosen, draw): (Move, u64)) -> Effects {
+    let mut later = server.clone();
+    later.node.renumber(LATER);
+    let is_comparable = !counts_from_nothing(&server.node, &chosen);
+
+    let mut effects = effects_of(server, (chosen.clone(), draw));
+    let mut later_effects = effects_of(&mut later, (moved(&chosen), draw));
+
+    renumber_effects(&mut effects);
+    // Only a step sends notices. A poll's request begins where the peer's log is thought to end.
+    if matches!(chosen, Move::Input(_)) {
+        move_notices_behind_the_added_entries(&mut effects);
+    }
+
+    if is_comparable {
+        forget_reasons(&mut effects);
+        forget_reasons(&mut later_effects);
+
+        let mut node = server.node.clone();
+        node.renumber(LATER);
+        assert_eq!((&node, &effects), (&later.node, &later_effects), "{chosen:?}");
+    }
+    effects
+}
+
 #[test]
 fn prop_a_step_commutes_with_renumbering_terms_and_indices() {
     fn law(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
-            let (chosen, draw) = turn.resolve(&server.node);
-            let mut later = server.clone();
-            later.node.renumber(LATER);
-            let same = !counts_from_nothing(&server.node, &chosen);
-            let (mut sent, mut later_sent) = (Effects::default(), Effects::default());
-            for (server, chosen, effects) in [
-                (&mut server, chosen.clone(), &mut sent),
-                (&mut later, moved(&chosen), &mut later_sent),
-            ] {
-                server.draw = draw;
-                match chosen {
-                    Move::Wait(time) => server.now += time,
-                    Move::Poll(peer, limit) => {
-                        effects.send.extend(server.poll_up_to(peer.0, limit));
-                    }
-                    Move::Input(input) => *effects = server.step(input),
-                }
-            }
-            if same {
-                renumber_effects(&mut sent);
-                forget_reasons(&mut sent);
-                forget_reasons(&mut later_sent);
-                let mut node = server.node.clone();
-                node.renumber(LATER);
-                assert_eq!((node, sent), (later.node, later_sent), "{chosen:?}");
-            }
+            let chosen = turn.resolve(&server.node);
+            assert_commutes(&mut server, chosen);
         }
     }
     check(4_000, law as fn(Start, Vec<Turn>));
+}
+
+/// A real log begins with a no-op, but that of a random script may begin with a configuration.
+#[test]
+fn the_notice_of_a_removal_by_entry_1_follows_the_added_entries() {
+    let mut server = Setup::default().start();
+    server.receive(2, 1, append_configuration(entry(0, 0), 1, voters(&[1, 2, 4]), 1));
+    server.be_elected(&[2]);
+
+    let request = message_from(3, 1, pre_vote(entry(0, 0), 7));
+    let effects = assert_commutes(&mut server, (Move::Input(request), 0));
+
+    let notice = append_configuration(entry(3, 8), 8, voters(&[1, 2, 4]), 4);
+    assert!(sent(&effects).contains(&(3, notice)), "{effects:?}");
 }
 
 /// The model shortens long logs in this way. Of several equal entries the last one stays.
 #[test]
 fn renumbering_merges_entries_that_get_the_same_index() {
     let log = |ids: &[(u64, u64)]| {
-        let mut log = Log::new(crate::common::voters(&[1, 2, 3]));
+        let mut log = Log::new(voters(&[1, 2, 3]));
         for (term, index) in ids {
             log.append(&Entries::of_term(Index(index - 1), Term(*term), 1));
         }
