@@ -38,6 +38,10 @@ pub(crate) fn for_recover(error: SalvageError, cluster: &ClusterId) -> CommandEr
         SalvageError::Directory(OpenError::OtherCluster { path, .. }) => {
             other_cluster(&path, cluster)
         }
+        SalvageError::Directory(OpenError::OtherNode { path, expected, found }) => format!(
+            "{} belongs to node {found}, not to node {expected}: check --id, --data and the mount",
+            path.display()
+        ),
         SalvageError::Directory(OpenError::Damaged { path, what }) => {
             format!("{} is damaged: {what}. {ELSEWHERE}", path.display())
         }

@@ -13,6 +13,7 @@
 mod admin;
 mod advice;
 mod commands;
+mod data_flag;
 mod dev;
 mod files;
 mod logging;

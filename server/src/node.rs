@@ -27,7 +27,7 @@ use crate::serve::{self, NodeParts, addresses, clients, listen_on, memory};
 use crate::store::Store;
 use crate::store::entry::LeaderStamp;
 use crate::time::{self, ClusterClock};
-use crate::{CommandError, advice};
+use crate::{CommandError, advice, data_flag};
 
 /// How long a stopping server waits for clients that do not read their replies.
 const FAREWELL: Duration = Duration::from_secs(5);
@@ -46,6 +46,8 @@ pub(crate) struct KeyValueServer {
 impl KeyValueServer {
     /// Opens the node, and begins to accept clients and operators.
     pub(crate) async fn start(options: &ServeOptions) -> Result<KeyValueServer, CommandError> {
+        data_flag::check(&options.data)?;
+
         let (ports, credentials) = open_ports(options).await?;
         let memory = MemoryLimits::choose(options);
 

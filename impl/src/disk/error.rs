@@ -72,7 +72,8 @@ pub enum OpenError {
     /// The directory belongs to another node.
     #[error(
         "{} belongs to node {found}, not to node {expected}: check the id, the path and the mount. \
-         Keep the directory for node {found}",
+         Keep the directory for node {found}. A node that has never stored a write can take a new \
+         directory on the same volume",
         .path.display()
     )]
     OtherNode {

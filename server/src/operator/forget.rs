@@ -24,6 +24,8 @@ pub(crate) struct Forget {
 impl Forget {
     pub(crate) fn run(self) -> Result<(), CommandError> {
         let Forget { node, data, json } = self;
+        crate::data_flag::check(&data)?;
+
         let forgotten = quorate::disk::forget(data.join("node"), NodeId(node))?;
 
         print(&match (json, forgotten) {

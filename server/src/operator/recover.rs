@@ -75,6 +75,7 @@ impl Recover {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Recover { file, id, data, cluster, intact_part, keep_existing, yes, json } = self;
         refuse_terminal(&file)?;
+        crate::data_flag::check(&data)?;
         if !yes {
             confirm()?;
         }

@@ -89,7 +89,7 @@ pub(crate) struct ServeOptions {
     pub(crate) heartbeat: Option<Duration>,
     /// How often the node reads all its files to find damage, such as 30min or 7d. The default is 6h
     #[arg(long, value_name = "TIME", value_parser = period)]
-    pub(crate) scrub_period: Option<Duration>,
+    pub(crate) scrub_period: Option<ScrubPeriod>,
     /// The keyspace notifications that this node sends to its subscribers, in the letters of Redis:
     /// KEA for all, Ex for keys that expire
     #[arg(long, value_name = "LETTERS")]
@@ -112,6 +112,14 @@ pub(crate) struct TlsFiles {
     /// The private key of the certificate
     #[arg(long, requires = "authority", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
+}
+
+/// The value of `--scrub-period`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ScrubPeriod {
+    pub(crate) time: Duration,
+    /// The unit `M` means months, and is easily taken for minutes.
+    pub(crate) has_capital_m: bool,
 }
 
 /// The id of a node and its address.
@@ -181,9 +189,10 @@ fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Reads a time such as `6h`. Zero is refused, because it could mean both always and never.
-fn period(text: &str) -> Result<Duration, String> {
+fn period(text: &str) -> Result<ScrubPeriod, String> {
     let time = humantime::parse_duration(text.trim()).ok().filter(|time| !time.is_zero());
-    time.ok_or_else(|| format!("`{text}` is no time above zero: write for example 30min or 6h"))
+    let wrong = || format!("`{text}` is no time above zero: write for example 30min or 6h");
+    Ok(ScrubPeriod { time: time.ok_or_else(wrong)?, has_capital_m: text.contains('M') })
 }
 
 /// The end of the log that stays in memory. It holds about 100,000 writes of short keys.
@@ -231,7 +240,7 @@ impl ServeOptions {
             node = node.verify(&self.data);
         }
         if let Some(period) = self.scrub_period {
-            node = node.scrub_period(period);
+            node = node.scrub_period(period.time);
         }
         node.level(LEVEL).limits(limits).params(self.params())
     }

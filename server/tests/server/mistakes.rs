@@ -252,3 +252,146 @@ fn after_a_later_name_the_nodes_use_the_name_of_their_first_start() {
     cluster.start_all();
     ALL.into_iter().for_each(|id| has_all_keys(&cluster, id));
 }
+
+#[test]
+fn a_new_node_that_had_a_wrong_id_gets_a_new_directory() {
+    let mut cluster = Cluster::plan_founding("misnumbered", &ALL);
+    cluster.set_argument(1, "--id", "2");
+    cluster.start(1);
+    logged(&cluster, 1, "the node runs");
+    cluster.kill(1);
+
+    cluster.set_argument(1, "--id", "1");
+    assert_advises(
+        &refusal(&mut cluster),
+        &["check the id", "Keep the directory", "never stored a write", "new directory"],
+    );
+
+    // `recover` saves data, so a new directory is no remedy there.
+    let (is_saved, said) = recover(&cluster, 1, "misnumbered", &[]);
+    assert!(!is_saved && !said.contains("new directory"), "{said}");
+    assert_advises(&said, &["belongs to node 2", "--id"]);
+
+    use_new_directory(&mut cluster, 1);
+    cluster.start_all();
+    set(&cluster, 1, "founded");
+    assert!(has_key(&cluster, 3, "founded"));
+}
+
+const TOO_DEEP: &str = "one level too deep";
+
+/// Every file and folder below this one, with its size and its time.
+fn listing(folder: &Path) -> Vec<u8> {
+    Command::new("ls").args(["-lAR", "--full-time"]).arg(folder).output().unwrap().stdout
+}
+
+/// Gives the node the `--data` that ends this message.
+fn use_advised_data(cluster: &mut Cluster, id: u64, message: &str) {
+    let (_, advised) = message.split_once("Use --data ").expect(message);
+    cluster.set_argument(id, "--data", advised.trim_end());
+}
+
+#[test]
+fn the_folder_node_as_data_is_refused_under_each_of_its_names() {
+    let mut cluster = filled("deep", &[1]);
+    let data = cluster.directory(1);
+    let node = data.join("node");
+    let link = cluster.folder.path().join("link");
+    std::os::unix::fs::symlink(&node, &link).unwrap();
+
+    cluster.set_shell(1, &format!("cd {}", text(&node)));
+    for spelling in [text(&node), &format!("{}/", text(&node)), ".", "log/..", text(&link)] {
+        cluster.stop(1);
+        let before = listing(&data);
+
+        cluster.set_argument(1, "--data", spelling);
+        let message = refusal(&mut cluster);
+        assert_advises(&message, &[TOO_DEEP, "Use --data"]);
+        assert_eq!(listing(&data), before, "{spelling}");
+
+        use_advised_data(&mut cluster, 1, &message);
+        cluster.start(1);
+        has_all_keys(&cluster, 1);
+    }
+
+    cluster.stop(1);
+    for command in ["recover - --yes --id 1 --cluster deep", "forget 2"] {
+        let output =
+            Command::new(QUORATE).args(command.split(' ')).arg("--data").arg(&node).output();
+        let output = output.unwrap();
+        assert_eq!(output.status.code(), Some(2));
+        assert_advises(&String::from_utf8(output.stderr).unwrap(), &[TOO_DEEP, "Use --data"]);
+    }
+}
+
+#[test]
+fn the_files_of_a_node_under_another_name_move_into_a_folder_node() {
+    let mut cluster = filled("moved", &[1]);
+    cluster.stop(1);
+    let volume = cluster.folder.path().join("volume");
+    fs::rename(cluster.directory(1).join("node"), &volume).unwrap();
+
+    cluster.set_argument(1, "--data", text(&volume));
+    assert_advises(
+        &refusal(&mut cluster),
+        &[TOO_DEEP, "the mount", "move the contents", "new folder `node`"],
+    );
+
+    let names: Vec<_> = fs::read_dir(&volume).unwrap().map(|it| it.unwrap().file_name()).collect();
+    fs::create_dir(volume.join("node")).unwrap();
+    for name in names {
+        fs::rename(volume.join(&name), volume.join("node").join(&name)).unwrap();
+    }
+
+    cluster.start(1);
+    has_all_keys(&cluster, 1);
+}
+
+/// Release 14 has accepted such a `--data`, and has founded a second cluster there.
+#[test]
+fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
+    let mut cluster = filled("nested", &ALL);
+    let outer = ALL.map(|id| cluster.directory(id).join("node"));
+    let beside = ALL.map(|id| cluster.directory(id).join("second"));
+
+    ALL.into_iter().for_each(|id| cluster.kill(id));
+    ALL.into_iter().for_each(|id| use_new_directory(&mut cluster, id));
+    cluster.start_all();
+    set(&cluster, 1, "meanwhile");
+
+    for (at, id) in ALL.into_iter().enumerate() {
+        cluster.kill(id);
+        assert!(!cluster.log(id).contains(TOO_DEEP), "a new directory is no mistake");
+        fs::rename(beside[at].join("node"), outer[at].join("node")).unwrap();
+        cluster.set_argument(id, "--data", text(&outer[at]));
+    }
+    cluster.start_all();
+    assert!(has_key(&cluster, 1, "meanwhile") && !has_key(&cluster, 1, "0"));
+
+    let backup = cluster.folder.path().join("meanwhile.backup");
+    cluster.operate(1, &["backup", text(&backup)]);
+    for (at, id) in ALL.into_iter().enumerate() {
+        let warning = logged(&cluster, id, TOO_DEEP);
+        assert_advises(&warning, &["Keep both", "back up", "stop each node", "move", "Use --data"]);
+
+        cluster.kill(id);
+        fs::rename(outer[at].join("node"), beside[at].join("node")).unwrap();
+        use_advised_data(&mut cluster, id, &warning);
+    }
+
+    cluster.start_all();
+    cluster.operate(1, &["restore", text(&backup), "--overwrite"]);
+    assert!(has_key(&cluster, 1, "meanwhile"));
+    ALL.into_iter().for_each(|id| has_all_keys(&cluster, id));
+}
+
+#[test]
+fn a_file_identity_of_another_program_is_no_mistake() {
+    let mut cluster = Cluster::plan_founding("foreign", &[1]);
+    fs::create_dir(cluster.directory(1)).unwrap();
+    fs::write(cluster.directory(1).join("identity"), "this machine is called alpha\n").unwrap();
+
+    cluster.start_all();
+    cluster.stop(1);
+    assert!(!cluster.log(1).contains(TOO_DEEP));
+}
