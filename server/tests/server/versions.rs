@@ -22,8 +22,11 @@ fn released() -> Option<PathBuf> {
     program.filter(|_| has("redis-cli", "redis-tools"))
 }
 
+/// The node then verifies its steps, so the monitor meets the messages and the data of a release.
 fn replace(cluster: &mut Cluster, id: u64, program: &Path) {
     cluster.stop(id);
+    // Release 2 would refuse the flag, but ignores the variable.
+    cluster.set_shell(id, "export QUORATE_VERIFY=true");
     cluster.use_program(id, program);
     cluster.start(id);
     cluster.wait_until_ready(id);
@@ -120,6 +123,7 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
             assert!(found.eq((0..moments.len()).map(Some)), "writer {writer} at node {id}");
         }
         assert!(!cluster.log(id).contains("cannot be read"), "node {id} got an unknown letter");
+        assert!(cluster.metric(id, "quorate_verified_steps_total") > Some(0.0), "node {id}");
     }
     let writes: usize = acknowledged.iter().map(Vec::len).sum();
     println!("all {writes} acknowledged writes are at all nodes");
