@@ -16,6 +16,7 @@ const CLIENTS: u64 = 50;
 const FIRST_WRITES: u64 = 1_500_000;
 const KEY: &str = "key:__rand_int__";
 const GET_AND_SET: &str = "redis.call('get', KEYS[1]) return redis.call('set', KEYS[1], ARGV[1])";
+const UNPACK: &str = "return redis.call('hset', KEYS[1], unpack(ARGV))";
 const INCREMENT: &str = "return redis.call('incr', KEYS[1])";
 
 /// The requests of one row.
@@ -40,8 +41,9 @@ pub(crate) fn compare(redis: &str, options: &CompareOptions) -> io::Result<()> {
     let fill = NodeWorkload { name: "memory", pipeline: 16, words: &["SET", KEY, value] };
     let growth = contenders.iter().map(|it| fill.growth_per_key(tool, it));
     let growth = growth.collect::<io::Result<Vec<f64>>>()?;
-    let workloads: [(_, _, &[&str]); 6] = [
+    let workloads: [(_, _, &[&str]); 7] = [
         ("script: GET and SET", 1, &["EVAL", GET_AND_SET, "1", KEY, value]),
+        ("script: unpack(ARGV)", 1, &["EVAL", UNPACK, "1", "row:__rand_int__", "a", "1", "b", "2"]),
         ("script: INCR of one key", 1, &["EVAL", INCREMENT, "1", "counter"]),
         ("SET", 1, fill.words),
         ("SET, -P 16", 16, fill.words),

@@ -121,7 +121,26 @@ fn host(lua: &Lua) -> mlua::Result<Table> {
     host.set("source", lua.create_function(source)?)?;
     host.set("encode", lua.create_function(cjson::encode)?)?;
     host.set("decode", lua.create_function(cjson::decode)?)?;
+
+    let unpack = lua.load(include_str!("unpack.lua")).set_name("@prelude");
+    host.set("unpack", unpack.call::<Function>(lua.create_function(callee)?)?)?;
     Ok(host)
+}
+
+/// The name by which `unpack.lua` was called, and whether as a method. Lua's own errors name a function so.
+fn callee(lua: &Lua, (): ()) -> mlua::Result<(String, bool)> {
+    let named = lua.inspect_stack(1, |it| {
+        let names = it.names();
+        Some((names.name?.into_owned(), names.name_what == Some("method")))
+    });
+    if let Some(Some(named)) = named {
+        return Ok(named);
+    }
+
+    // A tail call has lost the name. A call by `pcall` never had one.
+    let is_tail_call = lua.inspect_stack(2, |it| it.source().what == "tail") == Some(true);
+    let name = if is_tail_call { "unpack" } else { "?" };
+    Ok((name.to_owned(), false))
 }
 
 fn digest(lua: &Lua, text: Value) -> mlua::Result<String> {

@@ -1,10 +1,12 @@
 //! Runs Lua scripts. `store/effects.rs` says how their effects reach the other nodes.
 //!
 //! The interpreter runs in a process of its own (`worker.rs`). Nothing inside a process can interrupt a
-//! pattern that backtracks, or survive an overflow of the C stack.
+//! pattern that backtracks, or survive an overflow of the C stack. And the interpreter is old C code, so that process
+//! can reach neither the node nor its files (`confine`).
 
 mod call_log;
 mod cjson;
+mod confine;
 mod convert;
 mod digits;
 mod forecast;
@@ -18,6 +20,9 @@ mod numbers;
 pub(crate) mod planner;
 #[cfg(test)]
 mod tests;
+mod timer;
+#[cfg(test)]
+mod unpack_tests;
 pub(crate) mod worker;
 
 use serde::{Deserialize, Serialize};

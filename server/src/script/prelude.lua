@@ -1,5 +1,5 @@
 -- Builds the environment of scripts, and returns it with the function that runs one.
--- `host` has the functions that are written in Rust. They return an error, and do not raise it.
+-- `host` has `unpack.lua`, and the functions that are written in Rust. Those return an error, and do not raise it.
 local host = ...
 local guarded = {}
 
@@ -115,11 +115,12 @@ local globals = setmetatable({}, {
 local environment = read_only(globals)
 
 for name in ([[assert collectgarbage error gcinfo getmetatable ipairs next pairs rawequal rawget rawset select
-    setmetatable tonumber tostring type unpack _VERSION]]):gmatch("%S+") do
+    setmetatable tonumber tostring type _VERSION]]):gmatch("%S+") do
     globals[name] = _G[name]
 end
 getmetatable("").__metatable = false
 globals._G = environment
+globals.unpack = host.unpack
 globals.string, globals.table, globals.math = read_only(string), read_only(table), read_only(math)
 globals.redis, globals.server = read_only(redis), read_only(redis)
 globals.cjson = read_only({ encode = raising(host.encode), decode = raising(host.decode), null = host.null })

@@ -2,22 +2,21 @@
 //! with the hidden command `script-worker`. If that process ends, the next script gets a new one.
 
 use std::io::{self, BufReader, Read, Write};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use tracing::warn;
 
+use super::confine::{self, MissingConfinement};
 use super::forecast::{ForecastRequest, ScriptForecast};
 use super::lua::Interpreter;
+use super::timer::{self, TIMED_OUT, timed};
 use super::{CallHandler, ScriptEnd, ScriptEngine, ScriptInput, exceeded};
 use crate::CommandError;
 use crate::resp::{LONGEST_REPLY, RespVersion};
@@ -29,14 +28,8 @@ pub(crate) const COMMAND: &str = "script-worker";
 const PROCESSOR_TIME: Duration = Duration::from_secs(1);
 /// The same for all forecasts of a request. Its scripts then run one by one, each with its full time.
 const FORECAST_TIME: Duration = Duration::from_millis(50);
-/// How often the worker looks at its processor time.
-const LOOK: Duration = Duration::from_millis(100);
-/// The exit code of a worker whose task has used its time up.
-const TIMED_OUT: i32 = 3;
 /// How long the node waits for a worker that does not get to run. No client waits longer.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// The memory of the whole worker: the interpreter's, and a request and a reply on their way.
-const MOST_BYTES: u64 = 512 << 20;
 
 /// What the node asks of an idle worker.
 #[derive(Serialize, Deserialize)]
@@ -50,14 +43,15 @@ enum WorkerTask<'a> {
 enum WorkerMessage<'a> {
     Call(RespVersion, #[serde(borrow)] Vec<Text<'a>>),
     End(#[serde(borrow)] Result<Text<'a>, &'a str>),
-    /// A limit that the system has refused.
-    Unlimited(&'a str),
     Forecasts(Vec<Option<ScriptForecast>>),
 }
 
 /// Runs scripts in a worker, which it starts when it needs one.
 #[derive(Default)]
-pub(crate) struct ScriptWorker(Option<WorkerProcess>);
+pub(crate) struct ScriptWorker {
+    idle: Option<WorkerProcess>,
+    has_warned_of_filter: bool,
+}
 
 struct WorkerProcess {
     child: Child,
@@ -68,15 +62,53 @@ impl ScriptWorker {
     /// Sends the task, and returns the worker that has it.
     fn begin(&mut self, task: &WorkerTask<'_>) -> io::Result<WorkerProcess> {
         // The write fails if the worker was killed while it was idle.
-        if let Some(mut worker) = self.0.take()
+        if let Some(mut worker) = self.idle.take()
             && send(&mut worker.link, task).is_ok()
         {
             return Ok(worker);
         }
 
-        let mut worker = WorkerProcess::start()?;
+        let mut worker = self.start()?;
         send(&mut worker.link, task)?;
         Ok(worker)
+    }
+
+    /// Starts a worker that is as confined as the system allows.
+    fn start(&mut self) -> io::Result<WorkerProcess> {
+        let mut worker = WorkerProcess::spawn()?;
+        let missing = match worker.confine(true) {
+            Ok(missing) => missing,
+            // A worker that does not get to run says nothing about the filter.
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
+            // The next worker asks again, because this one may have ended for another reason.
+            Err(_) => {
+                worker = WorkerProcess::spawn()?;
+                let why = "the process ended when it asked for the filter. Allow the system call `seccomp`";
+                MissingConfinement { filter: Some(why.to_owned()), ..worker.confine(false)? }
+            }
+        };
+
+        self.warn_of(missing);
+        Ok(worker)
+    }
+
+    fn warn_of(&mut self, missing: MissingConfinement) {
+        for limit in missing.limits {
+            warn!(
+                limit,
+                "the system refuses a limit for the process of scripts, which runs without it"
+            );
+        }
+
+        if let Some(why) = missing.filter
+            && !self.has_warned_of_filter
+        {
+            self.has_warned_of_filter = true;
+            warn!(
+                why,
+                "scripts run without a seccomp filter, so a bug in Lua could let a client harm the node's files"
+            );
+        }
     }
 }
 
@@ -85,7 +117,7 @@ impl ScriptEngine for ScriptWorker {
         // A lasting failure is reported when the scripts run one by one.
         let Ok(mut worker) = self.begin(&WorkerTask::Forecast(request)) else { return Vec::new() };
         let Ok(forecasts) = worker.forecasts() else { return Vec::new() };
-        self.0 = Some(worker);
+        self.idle = Some(worker);
         forecasts
     }
 
@@ -98,7 +130,7 @@ impl ScriptEngine for ScriptWorker {
         // Only a worker whose script has come to its end is kept. Dropping any other kills it.
         match worker.converse(call) {
             Ok(Ok(end)) => {
-                self.0 = Some(worker);
+                self.idle = Some(worker);
                 end
             }
             Ok(Err(stopped)) => Err(stopped),
@@ -114,7 +146,7 @@ impl ScriptEngine for ScriptWorker {
 }
 
 impl WorkerProcess {
-    fn start() -> io::Result<WorkerProcess> {
+    fn spawn() -> io::Result<WorkerProcess> {
         let (ours, theirs) = UnixStream::pair()?;
         ours.set_read_timeout(Some(PATIENCE))?;
         ours.set_write_timeout(Some(PATIENCE))?;
@@ -131,6 +163,12 @@ impl WorkerProcess {
         Ok(WorkerProcess { child, link: BufReader::new(ours) })
     }
 
+    /// The first exchange with a new worker.
+    fn confine(&mut self, wants_filter: bool) -> io::Result<MissingConfinement> {
+        send(&mut self.link, &wants_filter)?;
+        postcard::from_bytes(&receive(&mut self.link)?).map_err(io::Error::other)
+    }
+
     /// Answers the calls of a script until it ends, or until `call` stops it.
     fn converse(&mut self, call: CallHandler<'_>) -> io::Result<Result<ScriptEnd, String>> {
         loop {
@@ -138,7 +176,6 @@ impl WorkerProcess {
                 WorkerMessage::End(end) => {
                     return Ok(Ok(end.map(|it| it.to_vec()).map_err(str::to_owned)));
                 }
-                WorkerMessage::Unlimited(limit) => warn_of_refusal(limit),
                 WorkerMessage::Forecasts(_) => return Err(io::ErrorKind::InvalidData.into()),
                 WorkerMessage::Call(_, words) if words.is_empty() => {
                     return Err(io::ErrorKind::InvalidData.into());
@@ -155,13 +192,10 @@ impl WorkerProcess {
     }
 
     fn forecasts(&mut self) -> io::Result<Vec<Option<ScriptForecast>>> {
-        loop {
-            match postcard::from_bytes(&receive(&mut self.link)?).map_err(io::Error::other)? {
-                WorkerMessage::Forecasts(forecasts) => return Ok(forecasts),
-                WorkerMessage::Unlimited(limit) => warn_of_refusal(limit),
-                WorkerMessage::Call(..) | WorkerMessage::End(_) => {
-                    return Err(io::ErrorKind::InvalidData.into());
-                }
+        match postcard::from_bytes(&receive(&mut self.link)?).map_err(io::Error::other)? {
+            WorkerMessage::Forecasts(forecasts) => Ok(forecasts),
+            WorkerMessage::Call(..) | WorkerMessage::End(_) => {
+                Err(io::ErrorKind::InvalidData.into())
             }
         }
     }
@@ -179,26 +213,20 @@ impl Drop for WorkerProcess {
     }
 }
 
-fn warn_of_refusal(limit: &str) {
-    warn!(limit, "the system refuses a limit for the process of scripts, which runs without it");
-}
-
-/// Whether the latest task asks for forecasts.
-static IS_FORECAST: AtomicBool = AtomicBool::new(false);
-/// Counts the beginnings and the ends of tasks, so it is odd while one runs.
-static TURNS: AtomicU64 = AtomicU64::new(0);
-
 /// The command `script-worker`. It ends when the node closes the connection.
 pub(crate) fn serve() -> Result<(), CommandError> {
     let mut link = BufReader::new(UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?));
 
     // If memory runs out, Linux then kills this process and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    std::thread::Builder::new().spawn(watch_time)?;
+    timer::start()?;
     let mut interpreter = Interpreter::new().map_err(|error| error.to_string())?;
-    for refused in restrict(setrlimit) {
-        send(&mut link, &WorkerMessage::Unlimited(&refused))?;
-    }
+
+    let wants_filter = postcard::from_bytes(&receive(&mut link)?).map_err(io::Error::other)?;
+    let socket = link.get_ref().as_raw_fd();
+    let missing =
+        if wants_filter { confine::with_filter(socket)? } else { confine::without_filter() };
+    send(&mut link, &missing)?;
 
     while let Ok(request) = receive(&mut link) {
         let task = postcard::from_bytes(&request).map_err(|error| error.to_string())?;
@@ -213,17 +241,15 @@ fn perform(
     interpreter: &mut Interpreter,
     link: &mut BufReader<UnixStream>,
 ) -> io::Result<()> {
-    IS_FORECAST.store(matches!(task, WorkerTask::Forecast(_)), Relaxed);
-
     match task {
         WorkerTask::Run(script) => {
             let call: CallHandler<'_> = &mut |protocol, words| call_node(link, protocol, words);
-            let end = timed(|| interpreter.run(&script, call));
+            let end = timed(PROCESSOR_TIME, || interpreter.run(&script, call));
             let end = end.as_deref().map(Bytes::new).map_err(String::as_str);
             send(link, &WorkerMessage::End(end))
         }
         WorkerTask::Forecast(request) => {
-            let forecasts = timed(|| interpreter.forecast(request));
+            let forecasts = timed(FORECAST_TIME, || interpreter.forecast(request));
             send(link, &WorkerMessage::Forecasts(forecasts))
         }
     }
@@ -241,54 +267,6 @@ fn call_node(
     let message = receive(link).map_err(|error| error.to_string())?;
     let reply: &Bytes = postcard::from_bytes(&message).map_err(|error| error.to_string())?;
     Ok(reply.to_vec())
-}
-
-/// Runs a task whose time [`watch_time`] limits.
-fn timed<T>(task: impl FnOnce() -> T) -> T {
-    TURNS.fetch_add(1, Relaxed);
-    let result = task();
-    TURNS.fetch_add(1, Relaxed);
-    result
-}
-
-/// Sets the limits of this process, and returns those that the system refuses. Scripts have no function for
-/// files, and Lua counts its own memory. These limits hold even if the interpreter has a bug.
-fn restrict(set: impl Fn(Resource, Rlimit) -> rustix::io::Result<()>) -> Vec<String> {
-    let limits = [
-        (Resource::Nofile, 0),
-        (Resource::Fsize, 0),
-        (Resource::Core, 0),
-        (Resource::Nproc, 0),
-        (Resource::Data, MOST_BYTES),
-    ];
-
-    let mut refused = Vec::new();
-    for (resource, most) in limits {
-        let most = Some(getrlimit(resource).current.map_or(most, |before| before.min(most)));
-        if let Err(error) = set(resource, Rlimit { current: most, maximum: most }) {
-            refused.push(format!("{resource:?}: {error}"));
-        }
-    }
-    refused
-}
-
-/// Ends the process once a script has used its time up.
-fn watch_time() {
-    let used = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
-    let mut known_turn = 0;
-    let mut began = used();
-
-    loop {
-        std::thread::sleep(LOOK);
-        let limit = if IS_FORECAST.load(Relaxed) { FORECAST_TIME } else { PROCESSOR_TIME };
-        let turn = TURNS.load(Relaxed);
-        if turn != known_turn {
-            known_turn = turn;
-            began = used();
-        } else if turn % 2 == 1 && used() - began > limit {
-            std::process::exit(TIMED_OUT);
-        }
-    }
 }
 
 /// Writes the length of the message, and the message.

@@ -33,6 +33,8 @@ mod planned_stop;
 mod released;
 mod reloads;
 mod requests;
+mod script_filter;
+mod script_inputs;
 mod script_numbers;
 mod scripts;
 mod scrub;

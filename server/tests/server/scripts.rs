@@ -281,8 +281,8 @@ fn scripts_run_where_the_system_refuses_the_limits_of_their_process() {
         return;
     }
     let mut cluster = Cluster::plan_founding("unlimited", &[1]);
-    // A worker's last call of `prlimit64` sets the limit of its data. The node makes fewer calls.
-    let inject = "-e trace=prlimit64 -e inject=prlimit64:error=EINVAL:when=12";
+    // This call of `prlimit64` sets the limit of a worker's data. Every other thread makes fewer calls.
+    let inject = "-e trace=prlimit64 -e inject=prlimit64:error=EINVAL:when=10";
     cluster.set_shell(1, &format!("set -- strace -D -f -qq -o /dev/null {inject} \"$@\""));
     cluster.start_all();
     assert_eq!(insist(&mut Client::new(cluster.port(1)), "return 1"), ":1\r\n");
