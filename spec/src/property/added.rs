@@ -7,6 +7,7 @@ use crate::monitor::StepFinding;
 use crate::node::Node;
 use crate::params::Params;
 use crate::property::Claim;
+use crate::property::refines::message::has_committed;
 use crate::property::refines::refines_at;
 use crate::property::step::broken_by_step_at;
 use crate::role::RoleName;
@@ -25,7 +26,7 @@ pub enum AddedClaim {
     KnownCommitInTerm,
     /// A server without its snapshot acknowledges nothing, and no message makes it campaign.
     LostSnapshotSilent,
-    /// A copy of a snapshot ends with an entry that its sender has committed.
+    /// A copy of a snapshot ends with an entry that its sender has committed, and has the configuration of that entry.
     CopyCommitted,
 }
 
@@ -154,8 +155,13 @@ fn lost_snapshot_silent(step: &TakenStep<'_>) -> bool {
 }
 
 fn copy_committed(step: &TakenStep<'_>) -> bool {
-    step.added.iter().all(|sent| {
-        let AddedBody::SnapshotCopy(copy) = &sent.envelope.body else { return true };
-        copy.last.index <= step.after.commit_index() && step.after.log().contains(copy.last)
+    let sender = step.after;
+    let is_committed = |id: EntryId| id.index <= sender.commit_index() && sender.log().contains(id);
+
+    step.added.iter().all(|sent| match &sent.envelope.body {
+        AddedBody::SnapshotCopy(copy) => is_committed(copy.last) && has_committed(sender, copy),
+        // Only the driver sends this message, but its receiver would believe a step too.
+        AddedBody::SnapshotLost(last) => is_committed(*last),
+        AddedBody::RemovalInquiry | AddedBody::RemovalInquiryReply { .. } => true,
     })
 }

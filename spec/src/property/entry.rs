@@ -330,7 +330,7 @@ impl AddedClaim {
                 "A server without its snapshot acknowledges nothing, and no message makes it campaign."
             }
             AddedClaim::CopyCommitted => {
-                "A copy of a snapshot ends with an entry that its sender has committed."
+                "A copy of a snapshot ends with an entry that its sender has committed, and has the configuration of that entry."
             }
         }
     }

@@ -5,6 +5,7 @@
 mod between;
 mod check_quorum;
 mod configurations;
+mod falsified;
 mod membership;
 mod messages;
 mod monitor;

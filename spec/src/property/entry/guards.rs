@@ -105,6 +105,7 @@ const SENTENCES: &[(Broken, &str)] = &[
         "read_index",
         "A read covers the commit index and the first entry of the leader's term, so a lease waits for that entry's commit. A waiting read keeps its index.",
     ),
+    ("reading", "A server forwards, queues and answers only a read that has arrived."),
     ("role", "A server becomes a candidate only by campaigning, and a leader only by an election."),
     (
         "round_of_read",
@@ -127,9 +128,25 @@ const SENTENCES: &[(Broken, &str)] = &[
         "the candidate's log",
         "A candidate asks for votes with the last entry of its log, once its disk has that log.",
     ),
+    (
+        "the installed snapshot",
+        "The state machine restores a snapshot exactly if that snapshot replaces the log.",
+    ),
     ("the leader's commit", "A leader announces no more than it has committed."),
-    ("the leader's log", "A leader sends only entries of its own log."),
-    ("the leader's snapshot", "A leader sends only a snapshot of its own committed entries."),
+    ("the leader's log", "A leader sends only entries of its own log, with their configurations."),
+    (
+        "the leader's snapshot",
+        "A leader sends only a snapshot of its own committed entries, with their configuration.",
+    ),
+    (
+        "the proposal",
+        "A step names exactly the entries that it has appended for a client's commands.",
+    ),
+    (
+        "the sender's role",
+        "Only a candidate asks for votes, and only a leader sends entries or installs a snapshot.",
+    ),
+    ("the sender's term", "A message carries the term that its sender has at the end of the step."),
     (
         "vote",
         "Within a term, a server keeps its vote, and gets one only by granting a request. A later term clears the vote.",

@@ -17,11 +17,15 @@ pub(super) fn refines(
     effects: &Effects,
 ) -> Result<(), Broken> {
     let had = before.leadership().filter(|_| before.current_term() == after.current_term());
+    let has_arrived = |token, asker| has_arrived(before, input, token, asker);
+    require("reading", after.forwards().iter().all(|read| has_arrived(read.token, None)))?;
+
     if let Some(leadership) = after.leadership() {
         require("confirms", confirmation_sound(before, input, after))?;
         let old = |read: &PendingRead| had.is_some_and(|had| had.reads.contains(read));
         for read in leadership.reads.iter().filter(|read| !old(read)) {
             require("read_index", is_read_index(after, read.index))?;
+            require("reading", has_arrived(read.token, read.forwarded_by))?;
             // A request that has left says nothing of a read that came later.
             let asked = |had: &Leadership| had.peers.values().any(|p| p.asked >= read.round);
             require("round_of_read", !had.is_some_and(asked))?;
@@ -57,9 +61,22 @@ pub(super) fn refines(
         };
         let quorum = has_both_majorities(after.log().configuration(), confirmed);
         require("confirms_round", quorum)?;
+        require("reading", waited.is_some() || has_arrived(token, asker))?;
     }
 
     Ok(())
+}
+
+/// Whether this input brings the read, or the server has it from its time as a follower. An index for a read that
+/// has yet to arrive could be stale by then.
+fn has_arrived(before: &Node, input: &Input, token: Token, asker: Option<NodeId>) -> bool {
+    let Some(asker) = asker else {
+        return *input == Input::Read(token)
+            || before.forwards().iter().any(|it| it.token == token);
+    };
+
+    let Input::Receive(envelope) = input else { return false };
+    envelope.from == asker && envelope.message.body == Body::ReadIndex { token }
 }
 
 /// An index of the leader's own term, at or after everything that it has committed. A new leader has

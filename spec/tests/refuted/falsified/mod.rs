@@ -1,0 +1,296 @@
+//! Falsifies one field of one real message at a time. The monitor must reject each such step, unless
+//! `NOT_NEEDED` says why the proof does not rely on that field.
+
+mod lies;
+
+use std::collections::BTreeMap;
+
+use quickcheck::{Arbitrary, Gen};
+use quorate_spec::monitor::Monitor;
+use quorate_spec::{
+    AddedOutgoing, AnyInput, Body, Effects, EntryId, Envelope, Index, Input, Instant, Kind, Limit,
+    Message, Moment, Node, Outgoing, Stamp, WriteId,
+};
+use quorate_test_seed::chosen_seed_or;
+
+use self::lies::{
+    Lies, STRANGER, lie, of_added, of_body, of_install, of_proposal, of_role, of_term, within,
+};
+use crate::common::dice::Dice;
+use crate::common::script::{Move, Start, Turn, some_added_input};
+use crate::common::*;
+
+/// Each of these covers the falsifications whose names begin so.
+const NOT_NEEDED: &[(&[&str], &str)] = &[
+    (
+        &[
+            "PreVote to",
+            "RequestVote to",
+            "AppendEntries to",
+            "InstallSnapshot to",
+            "TimeoutNow to",
+            "ReadIndex to",
+            "Copy to",
+        ],
+        "the proof lets any server receive any request",
+    ),
+    (&["Copy from"], "a committed entry is committed, whoever reports it"),
+    (
+        &[
+            "VoteRejection to",
+            "VoteRejection stamp",
+            "PreVoteRejection to",
+            "PreVoteRejection stamp",
+            "PreVoteRejection asked_in",
+            "PreVoteRejection round",
+            "AppendStale to",
+            "AppendStale stamp",
+        ],
+        "a refusal reports only its term",
+    ),
+    (
+        &["VoteGrant stamp", "PreVoteGrant stamp", "ReadIndexReply stamp"],
+        "only a reply to entries or to a snapshot confirms a stamp",
+    ),
+    (&["TimeoutNow stamp"], "no reply repeats this stamp"),
+    (
+        &["PreVote last", "PreVoteRejection granted"],
+        "the step `pre_vote` asks only for the end of the promise, which the monitor checks",
+    ),
+    (&["AppendConflict prev_index", "AppendConflict hint"], "these only choose the next request"),
+];
+
+/// The scripts of this seed produce every kind of message and each falsification.
+const USUAL_SEED: u64 = 1;
+
+fn of_message(sent: &Outgoing, step: &Step) -> Lies<Outgoing> {
+    let Outgoing { needs, to, message: Message { term, stamp, body } } = sent;
+    let Stamp { round, sent: time } = *stamp;
+    let with = |message| Outgoing { message, ..sent.clone() };
+    let stamped = |stamp| with(Message { stamp, ..sent.message.clone() });
+    let later = time.max(Some(step.moment.now)).and_then(|it| it.0.checked_add(1)).map(Instant);
+
+    let mut lies = vec![lie("to", Outgoing { to: n(STRANGER), ..sent.clone() })];
+    lies.extend(within("term", of_term(*term), |term| {
+        with(Message { term, ..sent.message.clone() })
+    }));
+    lies.extend(
+        round
+            .checked_add(STRANGER)
+            .map(|round| lie("stamp round", stamped(Stamp { round, sent: time }))),
+    );
+    lies.extend(later.map(|_| lie("stamp sent", stamped(Stamp { round, sent: later }))));
+
+    // Only the term is sure to be missing on the disk.
+    if *needs != WriteId::NONE && step.before.current_term() < *term {
+        lies.push(lie("needs", Outgoing { needs: WriteId::NONE, ..sent.clone() }));
+    }
+
+    let bodies = of_body(body, *to, &step.after).into_iter();
+    lies.extend(bodies.map(|(name, body)| (name, with(Message { body, ..sent.message.clone() }))));
+    within(&format!("{:?}", body.kind()), lies, |it| it)
+}
+
+/// A real step. Without an input, the server has made a request.
+#[derive(Clone, Debug)]
+struct Step {
+    moment: Moment,
+    before: Node,
+    input: Option<AnyInput>,
+    after: Node,
+    effects: Effects,
+    added: Vec<AddedOutgoing>,
+}
+
+impl Step {
+    fn take(server: &mut Server, chosen: Move, added_input: Option<AnyInput>) -> Step {
+        let moment = Moment { now: Instant(server.now), draw: server.draw };
+        let before = server.node.clone();
+        let mut effects = Effects::default();
+
+        let input = match (added_input, chosen) {
+            (Some(input), _) => Some(input),
+            (None, Move::Input(input)) => Some(input.into()),
+            (None, Move::Poll(peer, limit)) => {
+                effects.send.extend(server.protocol.poll_transmit(
+                    &mut server.node,
+                    peer,
+                    moment.now,
+                    limit,
+                ));
+                None
+            }
+            (None, Move::Wait(time)) => {
+                server.now += time;
+                None
+            }
+        };
+
+        let step = |input| server.protocol.step_any(&mut server.node, moment, input, &mut effects);
+        let added = input.clone().map(step).unwrap_or_default();
+        Step { moment, before, input, after: server.node.clone(), effects, added }
+    }
+
+    fn is_accepted_by(&self, monitor: &mut Monitor) -> bool {
+        let Step { moment, after, effects, added, .. } = self;
+        match self.input.clone() {
+            Some(input) => monitor.step_any(*moment, input, after, effects, added).is_ok(),
+            None => monitor.poll(moment.now, after, effects.send.first()).is_ok(),
+        }
+    }
+
+    fn lies(&self) -> Lies<Step> {
+        let changed = |change: &dyn Fn(&mut Step)| {
+            let mut step = self.clone();
+            change(&mut step);
+            step
+        };
+
+        let mut lies = Vec::new();
+        for (at, sent) in self.effects.send.iter().enumerate() {
+            // An early acknowledgement may grow up to what the disk has, and stay true.
+            let is_early = at + 1 < self.effects.send.len()
+                && matches!(sent.message.body, Body::AppendEntriesReply(_));
+            for (name, other) in of_message(sent, self).into_iter().filter(|_| !is_early) {
+                lies.push((name, changed(&|it| it.effects.send[at] = other.clone())));
+            }
+        }
+        for (at, sent) in self.added.iter().enumerate() {
+            for (name, other) in of_added(sent, &self.after) {
+                lies.push((name, changed(&|it| it.added[at] = other.clone())));
+            }
+        }
+
+        if !self.before.is_leader() {
+            lies.extend(within("role", of_role(&self.after), |body| {
+                let message = Message::new(self.after.current_term(), body);
+                let sent = Outgoing { needs: self.after.last_write(), to: n(2), message };
+                changed(&|it| it.effects.send.insert(0, sent.clone()))
+            }));
+        }
+
+        if self.input.is_none() {
+            let message = Message::new(self.after.current_term(), accepted(0));
+            let reply = Outgoing { needs: self.after.last_write(), to: n(2), message };
+            lies.push(lie(
+                "reply without a request",
+                changed(&|it| it.effects.send = vec![reply.clone()]),
+            ));
+            return lies;
+        }
+
+        lies.extend(within(
+            "install",
+            of_install(self.effects.install.as_ref(), &self.after),
+            |install| changed(&|it| it.effects.install = install.clone()),
+        ));
+        lies.extend(within(
+            "proposed",
+            of_proposal(self.effects.proposed, &self.after),
+            |proposed| changed(&|it| it.effects.proposed = proposed),
+        ));
+        lies
+    }
+}
+
+/// The moves that let a server lead, commit and change its voters. Random moves rarely get that far.
+fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
+    let from = n(2 + dice.below(4));
+    let term = node.current_term();
+    let peer = node.leadership().and_then(|it| it.peers.get(&from));
+    let next_index = peer.map_or(Index::ZERO, |peer| peer.next_index);
+    let answer = |body| {
+        let stamp =
+            Stamp { round: node.leadership().map_or(0, |it| it.round), sent: Some(Instant(now)) };
+        let message = Message { term, stamp, body };
+        Move::Input(Input::Receive(Envelope { from, to: n(1), message }))
+    };
+
+    match (dice.below(8), node.campaign()) {
+        (0 | 1, _) => Move::Input(Input::Persisted(node.last_write())),
+        (2 | 3, _) => Move::Poll(from, Limit { entries: 9 }),
+        (4, Some(_)) => answer(vote(true)),
+        (_, Some(campaign)) => answer(pre_vote_reply(term.0, campaign.round.0, true)),
+        (4, None) if dice.one_in(2) => {
+            Move::Input(Input::SnapshotTaken { index: node.commit_index() })
+        }
+        (4, None) => Move::Input(ask_for(dice.pick(&[&[1, 2][..], &[2, 3], &[1, 2, 3, 4]]), &[])),
+        (5, None) if node.is_leader() => answer(conflict(next_index.previous().0, EntryId::ZERO)),
+        (_, None) if node.is_leader() => answer(accepted(node.log().last().index.0)),
+        (_, None) => Move::Input(Input::Campaign),
+    }
+}
+
+/// For each falsification that these scripts have tried, a step with it that the monitor has accepted.
+fn falsify(seed: u64) -> BTreeMap<String, Option<Step>> {
+    let random = &mut Gen::from_size_and_seed(100, seed);
+    let dice = &mut Dice(seed);
+    let mut tried: BTreeMap<String, Option<Step>> = BTreeMap::new();
+
+    for script in 0..600 {
+        let mut server = Start::arbitrary(random).server();
+        server.restart_at(server.now);
+        let (params, now) = (server.protocol.params, Instant(server.now));
+        let mut monitor = Monitor::start(params, now, server.disk.clone(), &server.node).unwrap();
+
+        for turn in Vec::<Turn>::arbitrary(random) {
+            let chosen = match script % 2 == 0 && !dice.one_in(3) {
+                true => helpful_move(dice, &server.node, server.now),
+                false => turn.resolve(&server.node).0,
+            };
+            let added_input = dice.one_in(8).then(|| some_added_input(dice, &server.node).into());
+            let step = Step::take(&mut server, chosen, added_input);
+
+            // The theorem about pre-votes needs every server to use them.
+            let counts = |name: &str| params.pre_vote || !name.starts_with("PreVoteGrant");
+            for (name, falsified) in step.lies().into_iter().filter(|(name, _)| counts(name)) {
+                let accepted = tried.entry(name).or_default();
+                if accepted.is_none() && falsified.is_accepted_by(&mut monitor.clone()) {
+                    *accepted = Some(falsified);
+                }
+            }
+            assert!(step.is_accepted_by(&mut monitor), "{step:?}");
+        }
+    }
+    tried
+}
+
+fn excuses() -> impl Iterator<Item = &'static str> {
+    NOT_NEEDED.iter().flat_map(|(names, _)| names.iter().copied())
+}
+
+fn is_covered(name: &str, excuse: &str) -> bool {
+    format!("{name} ").starts_with(&format!("{excuse} "))
+}
+
+#[test]
+fn prop_the_monitor_rejects_each_false_field_that_the_proof_needs() {
+    let mut holes = falsify(chosen_seed_or(USUAL_SEED));
+    holes.retain(|name, step| step.is_some() && !excuses().any(|excuse| is_covered(name, excuse)));
+    assert!(holes.is_empty(), "{:#?}\nThe first: {:?}", holes.keys(), holes.values().next());
+}
+
+#[test]
+fn each_kind_of_message_is_falsified_and_each_listed_field_is_really_ignored() {
+    let tried = falsify(USUAL_SEED);
+
+    let kinds = Kind::ALL.map(|kind| format!("{kind:?} term"));
+    let rare = [
+        "AppendEntries entries configuration outgoing left out",
+        "AppendEntries entries run left out",
+        "AppendEntries prev index compacted",
+        "InstallSnapshot snapshot configuration outgoing left out",
+        "InstallSnapshot snapshot uncommitted",
+        "Copy snapshot configuration",
+        "install left out",
+        "proposed left out",
+    ];
+    for wanted in kinds.iter().map(String::as_str).chain(rare) {
+        assert!(tried.keys().any(|name| is_covered(name, wanted)), "no script tries `{wanted}`");
+    }
+
+    for excuse in excuses() {
+        let is_used = tried.iter().any(|(name, step)| is_covered(name, excuse) && step.is_some());
+        assert!(is_used, "the monitor checks `{excuse}`, so remove it from the list");
+    }
+}
