@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-HEAD = re.compile(r"(?P<slice>[\w=-]{2,}) (?P<file>\S+\.rs)(?P<mark> Refines)?(?P<flags> --\S.*)?")
+HEAD = re.compile(r"(?P<slice>[\w=-]{2,}) (?P<file>\S+\.rs)(?P<mark> Refines| Unrejected)?(?P<flags> --\S.*)?")
 
 
 @dataclass(frozen=True)
@@ -16,6 +16,7 @@ class Row:
     slice: str
     file: str
     needs_monitor: bool
+    is_unrejected: bool
     flags: tuple[str, ...]
     before: str
     after: str
@@ -41,13 +42,15 @@ def read_rows(listing: str, text: str) -> Iterator[Row]:
 
         flags = tuple((head["flags"] or "").split())
         if listing != "actors.txt" and (flags or head["mark"]):
-            sys.exit(f"{listing}:{number}: only actors.txt takes flags or Refines. End the line after the file.")
-        if "Refines" in flags:
-            sys.exit(f"{listing}:{number}: Refines follows a flag. Put the flags last.")
+            sys.exit(f"{listing}:{number}: only actors.txt takes flags or marks. End the line after the file.")
+        for mark in {"Refines", "Unrejected"}.intersection(flags):
+            sys.exit(f"{listing}:{number}: {mark} follows a flag. Put the flags last.")
 
         before = code_after("-", number + 1)
         after = code_after("+", number + 2)
-        yield Row(number, head["slice"], head["file"], bool(head["mark"]), flags, before, after)
+        needs_monitor = head["mark"] == " Refines"
+        is_unrejected = head["mark"] == " Unrejected"
+        yield Row(number, head["slice"], head["file"], needs_monitor, is_unrejected, flags, before, after)
 
 
 @dataclass(frozen=True)

@@ -86,8 +86,8 @@ def cargo(command: list[str], changed: dict[str, str], copy: Path = COPY) -> tup
     return next((it["executable"] for it in said if it.get("executable")), None), errors
 
 
-def failure(number: int, command: list[str], seconds: int) -> Failure | None:
-    """Runs a command with one bug switched on. Returns the kind of failure and its line, or None."""
+def run_with_bug(number: int, command: list[str], seconds: int) -> tuple[int, str]:
+    """Runs a command with one bug switched on, up to its first failed test. Returns the exit code and the output."""
     # A bug may loop or allocate for ever. Processor time hardly depends on the machine's load.
     limits = f'ulimit -St {seconds}; ulimit -d 4000000; ulimit -c 0; exec "$@"'
     with subprocess.Popen(
@@ -103,15 +103,21 @@ def failure(number: int, command: list[str], seconds: int) -> Failure | None:
             output += line
             if "... FAILED" in line:
                 process.kill()
+    return process.returncode, output
+
+
+def failure(number: int, command: list[str], seconds: int) -> Failure | None:
+    """Runs a command with one bug switched on. Returns the kind of failure and its line, or None."""
+    code, output = run_with_bug(number, command, seconds)
     for kind, sign in SIGNS.items():
-        if process.returncode and (found := re.search(f"^.*{sign}.*", output, re.MULTILINE)):
+        if code and (found := re.search(f"^.*{sign}.*", output, re.MULTILINE)):
             return kind, found[0]
-    if process.returncode == -signal.SIGXCPU:
+    if code == -signal.SIGXCPU:
         return "an endless loop", f"stopped after {seconds} s"
-    if process.returncode == 12:
+    if code == 12:
         return "another verdict", output.splitlines()[-1]
-    if process.returncode:
-        sys.exit(f"{output}\n{command[0]} ended with the unknown exit code {process.returncode}.")
+    if code:
+        sys.exit(f"{output}\n{command[0]} ended with the unknown exit code {code}.")
     return None
 
 
