@@ -35,7 +35,8 @@ bounds, and -v lists its scenarios. every-change is all but the large families.
   --address HOST:PORT   where `explore` listens
 
 Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
-3 incomplete: stopped at the time limit, or at the example of a witness.";
+3 incomplete: stopped at the time limit, or at the example of a witness.
+After Ctrl-C, a check reports how far it came, and then ends by that signal.";
 
 const OTHER_CLUSTERS: &str = "\
 For other clusters, use the larger checker. For example:

@@ -1,4 +1,4 @@
-//! Shares the threads among the searches of a check, and keeps the time limit.
+//! Shares the threads among the searches of a check, and stops them at the time limit or at Ctrl-C.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use quorate_actors::search::{Outcome, Search, Stage};
 use quorate_actors::{Bug, Invariant, LARGE, REFINES, Scenario, uses_symmetry};
 
+use crate::ctrl_c;
 use crate::deep::recorded_states;
 use crate::progress::Progress;
 use crate::request::Request;
@@ -50,8 +51,8 @@ pub(crate) fn search_all(request: &Request) -> Vec<Outcome> {
     without_short_walks(&check.jobs, outcomes)
 }
 
-/// A full walk repeats its short one. So the short one counts only if it has a run, or if the time
-/// limit has ended the full one.
+/// A full walk repeats its short one. So the short one counts only if it has a run, or if the full
+/// one was interrupted.
 fn without_short_walks(jobs: &[Job], outcomes: Vec<Outcome>) -> Vec<Outcome> {
     let mut short_walks: Vec<Outcome> = Vec::new();
     let mut kept = Vec::new();
@@ -106,7 +107,8 @@ impl Check<'_> {
         let mut needed = self.jobs.len();
 
         while let Some(awaited) = (0..needed).find(|position| !outcomes.contains_key(position)) {
-            if self.request.time_limit.is_some_and(|end| Instant::now() >= end) {
+            let is_late = self.request.time_limit.is_some_and(|end| Instant::now() >= end);
+            if is_late || ctrl_c::is_pressed() {
                 self.is_stopped.store(true, Ordering::Relaxed);
             }
 

@@ -4,6 +4,7 @@ use quorate_actors::Bug;
 use quorate_actors::results::{Outcome, Report, no_harm_found, steps};
 use serde_json::{Map, Value, json};
 
+use crate::ctrl_c;
 use crate::tables::word;
 
 pub(crate) fn json(report: &Report) -> Value {
@@ -27,7 +28,8 @@ pub(crate) fn json(report: &Report) -> Value {
 
     let bug = if report.bug == Bug::None { None } else { Some(format!("{:?}", report.bug)) };
     // A script may take an empty list for a pass, so an interruption counts as a failure here.
-    let failures = [report.failures(), report.interruptions()].concat();
+    let mut failures = report.failures();
+    failures.extend(report.interruptions().into_iter().map(ctrl_c::with_true_cause));
 
     json!({
         "passed": report.has_passed(),

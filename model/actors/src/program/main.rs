@@ -1,5 +1,6 @@
 //! The command line: checks the scenarios, or serves a run in Stateright's Explorer.
 
+mod ctrl_c;
 mod deep;
 mod explorer;
 mod help;
@@ -35,11 +36,14 @@ fn main() -> ExitCode {
     let result =
         result.unwrap_or_else(|_| Err("The check has panicked, so it has no result.".into()));
 
-    result.unwrap_or_else(|error| {
+    let code = result.unwrap_or_else(|error| {
         // `eprintln!` would panic if stderr is closed.
         let _ = writeln!(stderr(), "{error}");
         ExitCode::from(2)
-    })
+    });
+
+    ctrl_c::end_if_pressed();
+    code
 }
 
 fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
@@ -53,6 +57,7 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
         return explore(&request);
     }
 
+    ctrl_c::catch()?;
     let outcomes = jobs::search_all(&request);
     let report = report(&outcomes, &request);
     print(&report, &request)?;
@@ -106,7 +111,7 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
         paragraphs.push(tables::details(report));
     }
     paragraphs.extend(note_on_symmetry(report, request).map(str::to_owned));
-    paragraphs.push(report.verdict());
+    paragraphs.push(ctrl_c::with_true_cause(report.verdict()));
     writeln!(stdout(), "{}", paragraphs.join("\n\n"))
 }
 

@@ -49,8 +49,8 @@ impl Progress {
             format!("{verb} {} ({place}): {done}, {} s", job.scenario.name, elapsed.as_secs());
 
         if self.is_terminal {
-            // The return could not erase a line that has wrapped.
-            write(&format!("{line:79.79}\r"));
+            // A return could not erase a line that has wrapped. The first one goes back over "^C".
+            write(&format!("\r{line:79.79}\r"));
             self.next_line = elapsed + Duration::from_millis(200);
         } else {
             write(&format!("{line}\n"));
@@ -62,7 +62,7 @@ impl Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         if self.is_terminal {
-            write(&format!("{:79}\r", ""));
+            write(&format!("\r{:79}\r", ""));
         }
     }
 }

@@ -1,0 +1,53 @@
+//! Lets a check print its report after Ctrl-C, and then end by that signal.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::thread;
+use std::time::Duration;
+
+use signal_hook::consts::SIGINT;
+use signal_hook::{flag, low_level};
+
+/// Within this time, a second signal may be the same one: `timeout` sends each signal twice.
+const REPEATED_SIGNAL: Duration = Duration::from_millis(100);
+
+static IS_PRESSED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
+/// From now on, the first Ctrl-C is only noted. A second one ends the process at once.
+pub(crate) fn catch() -> io::Result<()> {
+    let ends_at_once = Arc::new(AtomicBool::new(false));
+    flag::register(SIGINT, Arc::clone(&IS_PRESSED))?;
+    flag::register_conditional_default(SIGINT, Arc::clone(&ends_at_once))?;
+
+    // The main thread cannot do this, because it may be stuck in a write to a full pipe.
+    thread::Builder::new().spawn(move || {
+        while !is_pressed() {
+            thread::sleep(REPEATED_SIGNAL);
+        }
+
+        thread::sleep(REPEATED_SIGNAL);
+        ends_at_once.store(true, Ordering::Relaxed);
+    })?;
+    Ok(())
+}
+
+pub(crate) fn is_pressed() -> bool {
+    IS_PRESSED.load(Ordering::Relaxed)
+}
+
+/// A report knows no other reason for an interruption than the time limit. This corrects its words.
+pub(crate) fn with_true_cause(text: String) -> String {
+    if !is_pressed() {
+        return text;
+    }
+    text.replace("The time limit", "Ctrl-C").replace(" Raise --time-limit, or lower a bound.", "")
+}
+
+/// After Ctrl-C, ends the process by that signal. With an exit code, a shell's loop would go on.
+pub(crate) fn end_if_pressed() {
+    if is_pressed() {
+        // This fails only for an unknown signal.
+        let _ = low_level::emulate_default_handler(SIGINT);
+    }
+}

@@ -1,0 +1,110 @@
+//! What the program prints after Ctrl-C, and how it ends.
+
+#![cfg(unix)]
+
+use std::io::{BufRead, BufReader, Read};
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::Duration;
+
+use serde_json::Value;
+use signal_hook::consts::SIGINT;
+
+/// `wipe` ends at once, and so does `reload`. Only Ctrl-C ends the walk between them.
+const ENDLESS: &str = "wipe walk3 reload Refines --steps 4000000000";
+
+/// A running check. A test that fails must not leave it running.
+struct Check(Child);
+
+impl Check {
+    /// Returns when a line of progress names this scenario. With one thread, all scenarios
+    /// before it have ended by then.
+    fn at(scenario: &str, arguments: &str) -> Check {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
+        command.arg("--threads=1").args(arguments.split(' '));
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut check = Check(command.spawn().expect("the program starts"));
+
+        let progress = BufReader::new(check.0.stderr.as_mut().expect("a pipe")).lines();
+        let is_reached = progress.map_while(Result::ok).any(|line| line.contains(scenario));
+        assert!(is_reached, "the check has ended before {scenario}");
+        check
+    }
+
+    fn press_ctrl_c(&self) {
+        let status = Command::new("kill").args(["-INT", &self.0.id().to_string()]).status();
+        assert!(status.expect("kill starts").success());
+    }
+
+    /// All that the program prints. It must end by SIGINT, so that a shell's loop ends too.
+    fn output(mut self) -> String {
+        let mut text = String::new();
+        self.0.stdout.as_mut().expect("a pipe").read_to_string(&mut text).expect("text");
+
+        assert_eq!(self.0.wait().expect("the program ends").signal(), Some(SIGINT), "{text}");
+        text
+    }
+}
+
+impl Drop for Check {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+fn interrupted_at(scenario: &str, arguments: &str) -> String {
+    let check = Check::at(scenario, arguments);
+    check.press_ctrl_c();
+    check.output()
+}
+
+#[test]
+fn the_report_has_the_finished_scenarios_and_blames_no_time_limit() {
+    let text = interrupted_at("walk3", ENDLESS);
+
+    for part in [
+        "states, in the scenario `wipe`",
+        "\nCtrl-C ended `walk3` after ",
+        "\nCtrl-C came before 1 scenario could begin.",
+        "\nIncomplete: no violation so far.\n",
+    ] {
+        assert!(text.contains(part), "{part:?} is not in: {text}");
+    }
+    assert!(!text.contains("Passed") && !text.contains("time limit"), "{text}");
+}
+
+#[test]
+fn the_json_is_whole_and_does_not_pass() {
+    let text = interrupted_at("walk3", &format!("{ENDLESS} --json"));
+    let report: Value = serde_json::from_str(&text).expect(&text);
+
+    assert_eq!(report["passed"], false);
+    assert_eq!(report["scenarios"][0]["exhausted"], true);
+    assert_eq!(report["walks"][0]["finished"], false);
+    assert_eq!(report["scenarios"][1]["exhausted"], false);
+    assert_eq!(report["failures"][1], "Ctrl-C ended `reload` after 0 states.");
+}
+
+#[test]
+fn a_violation_that_was_already_found_is_reported() {
+    // The short walk comes first. A search for one property goes on when another fails.
+    let text =
+        interrupted_at("five", "five walk3 NoPreVote ElectionSafety --in-flight 16 --steps 20000");
+    assert!(text.contains("Failed: NonDisruption is violated in the scenario `walk3`"), "{text}");
+}
+
+#[test]
+fn a_second_ctrl_c_ends_a_program_that_cannot_print() {
+    // Nobody reads this report, and it does not fit into a pipe.
+    let mut check = Check::at("walk3", &format!("{ENDLESS} every-change --json"));
+
+    let has_ended = (0..1_200).any(|_| {
+        check.press_ctrl_c();
+        thread::sleep(Duration::from_millis(50));
+        check.0.try_wait().expect("the program is a child").is_some()
+    });
+
+    assert!(has_ended, "Ctrl-C does not end the program");
+    assert!(serde_json::from_str::<Value>(&check.output()).is_err());
+}
