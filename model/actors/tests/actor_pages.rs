@@ -111,6 +111,25 @@ fn the_first_page_shows_the_servers_and_claims_no_search() {
 }
 
 #[test]
+fn each_page_names_its_scenario_and_its_bounds() {
+    let explorer = Explorer::open(ACTORS, "lease --crashes 2");
+
+    for path in ["0", "0/0", "0/0/0"] {
+        let page = Vec::from_iter(explorer.shown(path).split_whitespace()).join(" ");
+        assert_says(&page, &["the bounds of the scenario lease: ", "At most 2 crashes."]);
+    }
+}
+
+#[test]
+fn a_page_without_clocks_does_not_call_non_disruption_true() {
+    let without_clocks = Explorer::open(ACTORS, "elect").shown("0/0");
+    assert_says(&without_clocks, &["NonDisruption: not checked without clocks", "Refines: true"]);
+
+    let with_clocks = Explorer::open(ACTORS, "lease").shown("0/0");
+    assert_says(&with_clocks, &["NonDisruption: true here"]);
+}
+
+#[test]
 fn the_page_hides_the_search_button_and_the_lists_that_say_safety_holds_off_the_run() {
     let explorer = Explorer::open(ACTORS, "elect VotesTwice ElectionSafety");
     let page = explorer.shown(&explorer.path);

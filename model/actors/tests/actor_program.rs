@@ -156,6 +156,7 @@ fn the_bounds_name_the_steps_that_they_leave_out() {
         "It stays in flight until it is lost, so its answer counts as a second message.",
         "Clocks go from 10 to 16 in steps of 2, at most 2 apart.",
         "Without clocks, NonDisruption is not checked.",
+        "servers forget old times, which can hide a bug.",
     ] {
         assert!(text.contains(limit), "{limit}: {text}");
     }

@@ -12,6 +12,7 @@ use stateright::{Expectation, Model, Path, Property};
 
 use super::picture::picture;
 use super::{Page, Position, Step};
+use crate::Invariant;
 use crate::results::labels::in_flight;
 
 /// For how many states the page remembers the possible steps.
@@ -33,6 +34,8 @@ pub(super) struct Place {
     fingerprint: u64,
     /// How many steps of the served run lead here. `None` once the user has left that run.
     progress: Option<usize>,
+    /// For the state's text, which cannot see the page.
+    has_clocks: bool,
 }
 
 /// An action of the page.
@@ -77,6 +80,11 @@ impl RaftActors {
         path
     }
 
+    fn place(&self, position: Arc<dyn Position>, progress: Option<usize>) -> Place {
+        let has_clocks = self.page.scenario.ticks > 0;
+        Place { fingerprint: position.fingerprint(), position, progress, has_clocks }
+    }
+
     fn next_of_run(&self, place: &Place) -> Option<&Step> {
         let (_, steps) = self.page.run.as_ref()?;
         steps.get(place.progress?)
@@ -107,7 +115,7 @@ impl Model for RaftActors {
     type Action = Choice;
 
     fn init_states(&self) -> Vec<Place> {
-        vec![Place::new(self.page.start.clone(), Some(0))]
+        vec![self.place(self.page.start.clone(), Some(0))]
     }
 
     fn actions(&self, place: &Place, actions: &mut Vec<Choice>) {
@@ -128,7 +136,7 @@ impl Model for RaftActors {
 
         let follows_run = self.next_of_run(place) == Some(&step);
         let progress = if follows_run { place.progress.map(|steps| steps + 1) } else { None };
-        Some(Place::new(place.position.after(&step)?, progress))
+        Some(self.place(place.position.after(&step)?, progress))
     }
 
     fn within_boundary(&self, place: &Place) -> bool {
@@ -162,12 +170,6 @@ impl Model for RaftActors {
     }
 }
 
-impl Place {
-    fn new(position: Arc<dyn Position>, progress: Option<usize>) -> Place {
-        Place { fingerprint: position.fingerprint(), position, progress }
-    }
-}
-
 impl PartialEq for Place {
     fn eq(&self, other: &Place) -> bool {
         self.fingerprint == other.fingerprint && self.progress == other.progress
@@ -194,7 +196,11 @@ impl Debug for Place {
 
         for (expectation, name) in self.position.properties() {
             let value = self.position.satisfies(name);
-            if expectation == Expectation::Always {
+            let needs_clocks = Invariant::named(name).is_some_and(|it| it.needs_clocks);
+
+            if value && needs_clocks && !self.has_clocks {
+                writeln!(f, "Always {name}: not checked without clocks")?;
+            } else if expectation == Expectation::Always {
                 writeln!(f, "Always {name}: {value} here")?;
             } else if value {
                 writeln!(f, "This state shows the witness {name}")?;

@@ -1,4 +1,4 @@
-//! The HTML above a state: the planted bug, the verdict on this state, and the diagram.
+//! The HTML above a state: the planted bug, the verdict on this state, the diagram and the bounds.
 
 use stateright::Expectation;
 
@@ -22,6 +22,9 @@ const HIDDEN: &str = "nav button, nav .heading-with-controls label, nav h3, \
 const HIDDEN_WITHOUT_RUN: &str =
     "nav .heading-with-controls, nav .heading-with-controls + ul, nav h3 + ul";
 
+const INVITATION: &str = "Click an action on the left to take a step. The page checks only the \
+    states that you visit. To check more, run the command without <code>explore</code>.";
+
 type Choices = [(Place, Option<Choice>)];
 
 pub(super) fn picture(page: &Page, path: &Choices) -> String {
@@ -42,7 +45,7 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
             let story = escaped(&(page.story)(name, &run));
             format!("<b style='color: #ff8787'>{} is broken.</b> {story}", escaped(name))
         }
-        None if page.run.is_none() && steps.is_empty() => invitation(page),
+        None if page.run.is_none() && steps.is_empty() => INVITATION.to_owned(),
         None => unharmed(page, &run),
     };
 
@@ -62,11 +65,20 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
         page.bug.about()
     );
     html += &diagram_of_steps(&page.scenario, &run, &steps, broken);
-    if page.run.is_some() {
-        html += "<div style='font: 12px sans-serif; margin: 4px 8px'>Stateright's counts and its \
-                 property on the left cover only the run that the link opens.</div>";
-    }
+    html += &format!("<div style='font: 12px sans-serif; margin: 4px 8px'>{}</div>", limits(page));
     html
+}
+
+/// Each state shows the bounds, because they decide which actions it offers.
+fn limits(page: &Page) -> String {
+    let mut text = String::new();
+    if page.run.is_some() {
+        text += "Stateright's counts and its property on the left cover only the run that the link \
+                 opens.<br>";
+    }
+
+    let bounds = escaped(&page.scenario.to_string());
+    text + &format!("The page offers only the actions within the bounds of the scenario {bounds}")
 }
 
 /// A property that this state breaks, if possible the one of the served run.
@@ -106,15 +118,6 @@ fn unharmed(page: &Page, run: &Steps) -> String {
         text += " The page checks only the states that you visit.";
     }
     text
-}
-
-fn invitation(page: &Page) -> String {
-    format!(
-        "Click an action on the left to take a step. The page checks only the states that you \
-         visit. To check more, run the command without <code>explore</code>.<br>\
-         The bounds of {}",
-        page.scenario
-    )
 }
 
 fn style(page: &Page, path: &Choices) -> String {
