@@ -6,7 +6,7 @@ use std::hash::{Hash, Hasher};
 use std::mem::{replace, take};
 use std::sync::Arc;
 
-use quorate_spec::{Effects, Input, Instant, NodeId};
+use quorate_spec::{AnyInput, Effects, Instant, NodeId};
 
 use crate::monitor::Rejection;
 use crate::server::Sent;
@@ -42,9 +42,11 @@ pub(crate) struct Change {
 /// What has caused a change.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Trigger {
-    Input(Input),
+    Input(AnyInput),
     Request,
     Restart,
+    /// A peer's snapshot has replaced the lost one.
+    Repair,
     Clock,
     Panic,
 }

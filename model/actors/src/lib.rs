@@ -1,7 +1,7 @@
 //! Raft with pre-vote, joint consensus and leases, as Stateright actors.
 //!
-//! Each actor calls the `Protocol::step` that production runs. Stateright chooses which timer fires,
-//! and which message arrives or is lost. Read `actor.rs`, `server.rs`, `properties.rs` and
+//! Each actor calls the `Protocol::step_any` that production runs. Stateright chooses which timer
+//! fires, and which message arrives or is lost. Read `actor.rs`, `server.rs`, `properties.rs` and
 //! `scenarios.rs`, in this order.
 //!
 //! A program that uses this crate keeps working in later releases, but the words of a counterexample
@@ -10,9 +10,11 @@
 //! The library sets no allocator. Its own programs use mimalloc, which makes a search faster.
 
 mod actor;
+mod added_inputs;
 mod bounds;
 mod bugs;
 mod cache;
+mod carriers;
 mod deprecated;
 mod forget;
 mod journal;

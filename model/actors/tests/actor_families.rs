@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use quorate_actors::results::Report;
+use quorate_actors::results::{Report, describe};
 use quorate_actors::search::{Outcome, Search, Verdict};
 use quorate_actors::{
     Action, Bug, Group, Msg, PROPERTIES, RaftModel, Scenario, Server, State, Timer, every_change,
@@ -181,6 +181,22 @@ fn server_has_lease(_: &Action, state: &State) -> bool {
     servers(state).any(|s| s.view.lease_read(s.now).is_ok())
 }
 
+/// A restart otherwise leaves the commit index at the end of the snapshot.
+fn store_reports_commit(action: &Action, state: &State) -> bool {
+    let Timeout(id, Timer::Crash) = action else { return false };
+    let node = &state.actor_states[usize::from(*id)].node;
+    node.commit_index() > node.log().base().index
+}
+
+fn server_loses_snapshot(action: &Action, state: &State) -> bool {
+    let Timeout(id, Timer::Crash) = action else { return false };
+    format!("{:?}", state.actor_states[usize::from(*id)]).contains("has lost its snapshot")
+}
+
+fn copy_arrives(action: &Action, _: &State) -> bool {
+    describe(action).contains("SnapshotCopy")
+}
+
 /// What each family adds to `change-elect`.
 const FEATURES: &[(&str, Event)] = &[
     ("change-rivals", two_servers_campaign),
@@ -198,10 +214,19 @@ const FEATURES: &[(&str, Event)] = &[
     ("change-duel-crash", server_crashes),
     ("change-duel-lease", two_servers_campaign),
     ("change-duel-lease", server_has_lease),
+    ("change-store", store_reports_commit),
+    ("change-store", second_leader_sends_entries),
+    ("change-damage", server_loses_snapshot),
+    ("change-damage", |action, _| describe(action).contains("SnapshotLost")),
+    ("change-damage", copy_arrives),
     ("change-duel", two_servers_campaign),
     ("change-stall", |action, _| matches!(action, Timeout(_, Timer::Sync))),
     ("change-loss", |action, _| matches!(action, Drop(_))),
     ("change-overtake", |_, state| state.network.len() == 2),
+    ("change-copy", copy_arrives),
+    ("change-copy", second_leader_sends_entries),
+    ("change-duel-damage", two_servers_campaign),
+    ("change-duel-damage", server_loses_snapshot),
 ];
 
 fn occurs_while_joint(name: &str, event: Event) -> bool {
@@ -288,12 +313,13 @@ fn with_two_campaigns_a_double_vote_elects_two_leaders_in_each_change() {
         "change-duel-crash",
         "change-duel-lease",
         "change-duel",
+        "change-duel-damage",
     ];
 
     // Two rivals need a third server whose vote they contest.
     let all = names.into_iter().flat_map(family);
     let contested = Vec::from_iter(all.filter(|it| it.servers.ids().count() >= 3));
-    assert_eq!(contested.len(), 123);
+    assert_eq!(contested.len(), 141);
 
     for scenario in contested {
         assert!(breaks(Bug::VotesTwice, "ElectionSafety", *scenario), "{scenario}");
@@ -362,6 +388,24 @@ fn a_scenario_has_room_for_notices_of_removal_exactly_if_its_bounds_say_so() {
     }
 }
 
+// ---- The added inputs ----
+
+#[test]
+fn the_bounds_name_the_added_inputs_of_a_scenario() {
+    for (limit, expected) in [
+        ("A durable store applies", &["change-store"][..]),
+        ("A crash destroys the server's snapshot", &["change-damage", "change-duel-damage"]),
+        ("Only a leader may take snapshots", &["change-damage", "change-duel-damage"]),
+        ("may send any peer a snapshot", &["change-damage", "change-copy"]),
+        ("may report its loss", &["change-damage"]),
+        ("No server reports its loss", &["change-duel-damage"]),
+    ] {
+        let says_it = |scenario: &Scenario| one_line(&scenario.to_string()).contains(limit);
+        let limited = families().filter(|(_, scenarios)| scenarios.iter().any(says_it));
+        assert_eq!(Vec::from_iter(limited.map(|(name, _)| name)), expected, "{limit}");
+    }
+}
+
 // ---- The report ----
 
 /// The report on invented outcomes, of which the first `complete` came to their end.
@@ -386,15 +430,15 @@ fn one_line(text: &str) -> String {
 }
 
 #[test]
-fn a_pass_or_an_incomplete_check_fits_on_58_lines() {
+fn a_pass_or_an_incomplete_check_fits_on_68_lines() {
     let of_users = PROPERTIES.len() - property_names().count();
     let widened = |it| Scenario { crashes: None, in_flight: 2, ..it };
 
-    for complete in [0, 1, 200, 400, 550, usize::MAX] {
+    for complete in [0, 1, 200, 400, 650, usize::MAX] {
         for text in
             [report(every_change(), complete), report(every_change().map(widened), complete)]
         {
-            assert!(text.lines().count() <= 58 + of_users, "{text}");
+            assert!(text.lines().count() <= 68 + of_users, "{text}");
             assert!(text.lines().all(|line| line.len() <= 80), "{text}");
             assert_eq!(text.contains("Passed: "), complete == usize::MAX, "{text}");
         }

@@ -174,6 +174,24 @@ fn the_page_has_words_for_a_lost_disk_a_handover_and_a_snapshot_with_new_voters(
 }
 
 #[test]
+fn the_page_has_words_for_a_lost_snapshot() {
+    let explorer = Explorer::open(ACTORS, "change-damage-01-to-0");
+
+    let mut path = "0".to_owned();
+    for action in [
+        "n0 takes a snapshot",
+        "n0 crashes and restarts",
+        "n0 tells n1 that it has lost its snapshot",
+    ] {
+        let number = explorer.offers(&path).iter().position(|offer| offer["action"] == action);
+        path += &format!("/{}", number.expect(action));
+    }
+
+    let words = ["has lost its snapshot up to 1@t1", "from n0 to n1: SnapshotLost t1 up to 1@t1"];
+    assert_says(&explorer.shown(&path), &words);
+}
+
+#[test]
 fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
     let pages: [(&str, &[&str]); 5] = [
         (

@@ -111,7 +111,7 @@ The checks assume what [the proof assumes](spec/proof/README.md#what-you-have-to
 pub(super) const ADDED_CLAIMS: &str = "
 ### Added claims
 
-The [added inputs](spec/src/added.rs) of the protocol concern lost snapshots and durable state machines. The one-server checks deliver them, but no slice and no actor does.
+The [added inputs](spec/src/added.rs) of the protocol concern lost snapshots and durable state machines. The one-server checks deliver them, and so do [four families of the actor model](model/actors/README.md#the-added-inputs). No slice, default scenario or walk does.
 Each [added claim](spec/src/property/added.rs) about these inputs is judged in every step. If it fails, so does the claim in the last column.
 
 | added claim | what it says | part of |

@@ -1,6 +1,6 @@
 //! The phrases for what a server has changed: role, vote, log, disk, commit, reads and lease.
 
-use quorate_spec::{Body, Index, Kind, RoleName, Token};
+use quorate_spec::{AddedInput, Body, Index, Kind, RoleName, Token};
 
 use super::change::{entry_at, extra_entries, memory, progress, progresses, waiting_reads};
 use super::labels::{
@@ -21,6 +21,7 @@ pub(super) fn deeds(scenario: &Scenario, change: &Change) -> Vec<String> {
         if scenario.has_slow_disks {
             disk(change, &mut news);
         }
+        added_input(change, &mut news);
         election(change, &mut news);
         transfer(change, &mut news);
         answers(change, &mut news);
@@ -40,6 +41,7 @@ pub(super) fn deeds(scenario: &Scenario, change: &Change) -> Vec<String> {
         Trigger::Request if change.effects.send.is_empty() => {
             news.push("has no request to send".into())
         }
+        Trigger::Repair => news.push("replaces its lost snapshot by this one".into()),
         Trigger::Panic => news.push("panics".into()),
         _ => {}
     }
@@ -67,6 +69,22 @@ fn crash(change: &Change, news: &mut Vec<String>) {
 
     if new.node.commit_index() != old.node.commit_index() {
         news.push(format!("starts with commit {}", new.node.commit_index()));
+    }
+    if new.snapshot_lost_in.is_some() {
+        news.push(format!("has lost its snapshot up to {:?}", new.node.log().base()));
+    }
+}
+
+/// What the step's own sentence does not say of its input.
+fn added_input(change: &Change, news: &mut Vec<String>) {
+    match change.added_input() {
+        Some(AddedInput::Committed { entry, .. }) => {
+            news.push(format!("finds {entry:?} applied in its durable store"));
+        }
+        Some(AddedInput::ReceiveWithoutSnapshot(_)) => {
+            news.push("handles that message without its snapshot".into());
+        }
+        _ => {}
     }
 }
 
@@ -274,7 +292,7 @@ fn commit(change: &Change, news: &mut Vec<String>) {
 
     let entry = entry_at(change.new.node.log(), index).filter(|_| index > earlier);
     news.push(match entry {
-        Some(entry) if change.leads() => {
+        Some(entry) if change.leads() && !change.is_told_of_commit() => {
             format!("commits entry {entry:?} (recorded as stored on {:?})", change.holders(index))
         }
         Some(entry) => format!("commits entry {entry:?}"),

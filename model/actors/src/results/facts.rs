@@ -3,7 +3,9 @@
 //! These sentences repeat the journal. They do not say which of the facts is the wrong one.
 
 use quorate_spec::durable::{SnapshotWrite, Write};
-use quorate_spec::{Body, Configuration, Durable, HardState, Index, Outgoing, Params, ReadView};
+use quorate_spec::{
+    AddedInput, Body, Configuration, Durable, HardState, Index, Outgoing, Params, ReadView,
+};
 
 use super::change::{entry_at, memory, progresses, written};
 use super::labels::{answered, lasting, members, message, promise, snapshot, surplus, vote};
@@ -41,11 +43,17 @@ pub(super) fn facts(scenario: &Scenario, step: &[&Change], position: usize) -> S
     facts.join(" ")
 }
 
-/// The parts of the received message that the step's own sentence leaves out.
+/// The parts of the input that the step's own sentence leaves out.
 fn input(change: &Change, facts: &mut Vec<String>) {
-    let Some(envelope) = change.received() else { return };
     let id = change.id();
+    if let Some(AddedInput::SendSnapshot { index, .. }) = change.added_input() {
+        let committed = change.old.node.commit_index();
+        facts.push(format!(
+            "{id:?} has commit {committed}, and is asked for a snapshot up to {index}."
+        ));
+    }
 
+    let Some(envelope) = change.received() else { return };
     if envelope.to != id {
         facts.push(format!("The message is for {id:?}'s former id."));
     }

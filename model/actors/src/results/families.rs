@@ -44,6 +44,9 @@ pub(super) fn table(rows: &[Row], has_commands: bool) -> Vec<String> {
     for row in begun.iter().filter(|row| row.bounds().ticks > 0) {
         sentences.push(format!("In `{}`: {}", row.name, clocks(row.bounds())));
     }
+    if begun.iter().any(|row| row.bounds().added_inputs().loses_snapshots) {
+        sentences.push("Where a crash loses a snapshot, only leaders take snapshots.".to_owned());
+    }
     sentences.extend(left_out(rows));
     if has_commands {
         sentences.push("-v prints all bounds.".to_owned());
@@ -155,6 +158,7 @@ fn line(cells: [String; 7], additions: &[String]) -> String {
 /// How the bounds of this scenario differ from [`BOUNDS`].
 fn additions(scenario: &Scenario) -> Vec<String> {
     let Scenario { max_term, max_candidates, last_sending_term, in_flight, .. } = *scenario;
+    let added = scenario.added_inputs();
     let mut additions = Vec::new();
 
     for (has_it, words) in [
@@ -165,7 +169,10 @@ fn additions(scenario: &Scenario) -> Vec<String> {
         (scenario.learners != Group::default(), "joining as learners"),
         (scenario.has_transfers, "handovers"),
         (scenario.ticks > 0, "leases and clocks"),
-        (scenario.has_snapshots, "snapshots"),
+        (scenario.has_snapshots && !added.loses_snapshots, "snapshots"),
+        (added.loses_snapshots, "lost snapshots"),
+        (added.shares_snapshots, "copies of snapshots"),
+        (added.has_stores, "durable stores"),
         (scenario.has_slow_disks, "slow disks"),
         (scenario.is_lossy, "lost messages"),
     ] {

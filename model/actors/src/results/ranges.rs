@@ -108,7 +108,10 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
     };
 
     let disks = places(|it| it.has_slow_disks);
-    let snapshots = places(|it| it.has_snapshots);
+    let snapshots = places(|it| it.has_snapshots && !it.added_inputs().loses_snapshots);
+    let stores = places(|it| it.added_inputs().has_stores);
+    let losses = places(|it| it.added_inputs().loses_snapshots);
+    let copies = places(|it| it.added_inputs().shares_snapshots);
     let clocks = places(|it| it.ticks > 0);
     let notices = places(Scenario::has_room_for_notices);
     let limits = places(|it| !limits_of_behaviour(it).is_empty());
@@ -116,6 +119,9 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
     let sentences = [
         disks.map(|places| format!("Disks are slow{places}.")),
         snapshots.map(|places| format!("Servers take snapshots{places}.")),
+        stores.map(|places| format!("State machines have durable stores{places}.")),
+        losses.map(|places| format!("Leaders take snapshots that a crash destroys{places}.")),
+        copies.map(|places| format!("Servers send copies of snapshots{places}.")),
         clocks.map(|places| {
             format!("Clocks run{places}, and stop early, which can limit the terms.")
         }),

@@ -405,6 +405,9 @@ fn commit_of(run: &Steps, entry: EntryId) -> Option<String> {
 
     let change = first_change(run, id(committer), &|it| has_committed(&it.new));
     Some(match change.filter(|_| step > 0) {
+        Some((_, change)) if change.is_told_of_commit() => {
+            format!("{text}, on the word of its store or of a peer, and before any other server.")
+        }
         Some((_, change)) if change.leads() => format!(
             "{text} under {}, with that entry recorded as stored on {:?}.",
             among(&change.old),

@@ -8,6 +8,7 @@ use quorate_spec::{Duration, Term};
 
 use super::changes::{name_of, with_each_change};
 use super::{COARSE, PLAIN, group};
+use crate::added_inputs::AddedInputs;
 use crate::{Group, Scenario};
 use Size::{Large, UpTo};
 
@@ -54,11 +55,15 @@ const TABLE: &[(&str, Size, Scenario)] = &[
     ("change-duel-handover", UpTo(3), Scenario { has_transfers: true, ..DUEL }),
     ("change-duel-crash", UpTo(3), Scenario { crashes: Some(1), ..DUEL }),
     ("change-duel-lease", UpTo(3), Scenario { max_candidates: DUEL.max_candidates, ..LEASE }),
+    ("change-store", UpTo(3), Scenario { crashes: Some(1), ..BOTH_SEND }),
+    ("change-damage", UpTo(3), Scenario { has_snapshots: true, crashes: Some(1), ..ONE_TERM }),
     // `cargo test` searches only the families above.
     ("change-duel", UpTo(4), DUEL),
     ("change-stall", UpTo(3), Scenario { has_slow_disks: true, ..BASE }),
     ("change-loss", UpTo(3), Scenario { is_lossy: true, ..BASE }),
     ("change-overtake", UpTo(3), Scenario { in_flight: 2, ..BASE }),
+    ("change-copy", UpTo(3), BOTH_SEND),
+    ("change-duel-damage", UpTo(3), Scenario { has_snapshots: true, crashes: Some(1), ..DUEL }),
     ("change-elect", UpTo(4), BASE),
     ("change-elect-five", Large { from: 5, to: 5 }, BASE),
     (
@@ -66,6 +71,17 @@ const TABLE: &[(&str, Size, Scenario)] = &[
         Large { from: 2, to: 3 },
         Scenario { new_voters: ANY_TWICE, ..BOTH_SEND },
     ),
+];
+
+/// The families whose servers also get the inputs of `added_inputs.rs`.
+const ADDED_INPUTS: &[(&str, AddedInputs)] = &[
+    ("change-store", AddedInputs { has_stores: true, ..AddedInputs::NONE }),
+    (
+        "change-damage",
+        AddedInputs { loses_snapshots: true, shares_snapshots: true, ..AddedInputs::NONE },
+    ),
+    ("change-copy", AddedInputs { shares_snapshots: true, ..AddedInputs::NONE }),
+    ("change-duel-damage", AddedInputs { loses_snapshots: true, ..AddedInputs::NONE }),
 ];
 
 /// How many servers a family has. The old and the new voters count together.
@@ -91,7 +107,8 @@ static FAMILIES: LazyLock<Vec<Family>> = LazyLock::new(|| {
 /// The name and the scenarios of each family. Small clusters come first within a family.
 ///
 /// Keep the name of such a scenario when you change its bounds. Under another name, it has no
-/// further room for notices of removal, so it may never complete its change.
+/// further room for notices of removal, so it may never complete its change. It also loses its
+/// durable stores, lost snapshots and copies of snapshots, for which [`Scenario`] has no field.
 pub fn families() -> impl Iterator<Item = (&'static str, &'static [Scenario])> {
     FAMILIES.iter().map(|family| (family.name, &family.scenarios[..]))
 }
@@ -111,6 +128,18 @@ pub(crate) fn generated(name: &str) -> Option<&'static Scenario> {
 
     let likely = FAMILIES.iter().filter(|family| name.starts_with(family.name));
     likely.flat_map(|family| &family.scenarios).find(|scenario| scenario.name == name)
+}
+
+/// The added inputs of the scenario of this name.
+pub(crate) fn added_inputs_of(name: &str) -> AddedInputs {
+    let is_in = |family: &str| {
+        // The numbers of the first voters follow the family's name, and n0 is among them.
+        let rest = name.strip_prefix(family);
+        rest.is_some_and(|rest| rest.starts_with("-0")) && generated(name).is_some()
+    };
+
+    let row = ADDED_INPUTS.iter().find(|(family, _)| is_in(family));
+    row.map_or(AddedInputs::NONE, |(_, added)| *added)
 }
 
 fn generate(name: &'static str, size: Size, bounds: Scenario) -> Family {
