@@ -2,7 +2,7 @@
 
 use quorate_spec::property::refines::message::is_true;
 use quorate_spec::property::release::ack_durability;
-use quorate_spec::{Body, Envelope, Input, Message, Term};
+use quorate_spec::{Body, Envelope, Index, Input, Message, Term};
 
 use super::snapshots::{log_after, with_log};
 use super::{durable, leader, log};
@@ -59,4 +59,33 @@ fn a_leader_sends_only_its_own_entries_commit_index_and_committed_snapshots() {
         assert_eq!(in_term(2), verdict, "{body:?}");
         assert_eq!(in_term(1), Ok(()), "the log may have changed since term 1: {body:?}");
     }
+}
+
+#[test]
+fn a_request_that_has_waited_stays_true_after_its_sender_has_compacted_or_stepped_down() {
+    let mut server = leader(2);
+    server.receive(2, 2, accepted(1));
+    let snapshot = install(entry(1, 2), voters(&[1, 2, 3]));
+
+    server.step(ask_for(&[1, 2, 3], &[4]));
+    let entries = server.node.log().entries_after(Index::ZERO, 2);
+    let request = Body::AppendEntries { prev: entry(0, 0), entries, leader_commit: Index(1) };
+
+    let assert_true = |server: &Server| {
+        for body in [&snapshot, &request] {
+            assert_eq!(is_true(&sent(2, body.clone()), &server.node, &server.disk), Ok(()));
+        }
+    };
+    assert_true(&server);
+
+    server.step(Input::Propose { count: 1 });
+    server.sync();
+    server.receive(2, 2, accepted(3));
+    server.step(Input::SnapshotTaken { index: Index(3) });
+    assert_eq!(server.node.log().base(), entry(3, 2));
+    assert_true(&server);
+
+    server.tick_at(server.now + 3 * E);
+    assert_eq!((server.node.is_leader(), server.term()), (false, 2));
+    assert_true(&server);
 }

@@ -138,3 +138,24 @@ fn a_leader_must_not_answer_a_read_at_a_wrong_index_or_without_a_quorum() {
         assert_eq!(step.verdict(), Err(guard), "at index {index}");
     }
 }
+
+#[test]
+fn a_leader_must_not_forget_that_a_round_has_left() {
+    let mut server = settled_leader();
+    server.step(read(7));
+    let unasked = server.node.clone();
+    server.poll(2).unwrap();
+
+    let mut step = Step::of(server, Input::Tick);
+    step.after = unasked;
+    assert_eq!(step.verdict(), Err("round_of_read"));
+}
+
+#[test]
+fn a_server_must_not_queue_a_read_that_has_not_arrived() {
+    for server in [follower(1, &[1]), settled_leader()] {
+        let mut step = Step::of(server, read(7));
+        step.input = read(8);
+        assert_eq!(step.verdict(), Err("reading"));
+    }
+}

@@ -109,7 +109,7 @@ const SENTENCES: &[(Broken, &str)] = &[
     ("role", "A server becomes a candidate only by campaigning, and a leader only by an election."),
     (
         "round_of_read",
-        "Only requests that leave after a read has arrived can confirm that read. So a read joins no round that has left, and a leader records each round that it sends.",
+        "Only requests that leave after a read has arrived can confirm that read. So a read joins no round that has left, and a leader remembers each round that it sends.",
     ),
     (
         "takes_entries_of",

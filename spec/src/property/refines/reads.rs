@@ -22,6 +22,8 @@ pub(super) fn refines(
 
     if let Some(leadership) = after.leadership() {
         require("confirms", confirmation_sound(before, input, after))?;
+        require("round_of_read", had.is_none_or(|had| remembers_rounds(had, leadership)))?;
+
         let old = |read: &PendingRead| had.is_some_and(|had| had.reads.contains(read));
         for read in leadership.reads.iter().filter(|read| !old(read)) {
             require("read_index", is_read_index(after, read.index))?;
@@ -65,6 +67,11 @@ pub(super) fn refines(
     }
 
     Ok(())
+}
+
+/// Whether the leader still knows the latest round that has left for each peer. The other guards rely on that record.
+fn remembers_rounds(had: &Leadership, has: &Leadership) -> bool {
+    has.peers.iter().all(|(id, peer)| had.peers.get(id).is_none_or(|old| old.asked <= peer.asked))
 }
 
 /// Whether this input brings the read, or the server has it from its time as a follower. An index for a read that

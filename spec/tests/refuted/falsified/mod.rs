@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::monitor::Monitor;
 use quorate_spec::{
-    AddedOutgoing, AnyInput, Body, Effects, EntryId, Envelope, Index, Input, Instant, Kind, Limit,
+    AddedOutgoing, AnyInput, Effects, EntryId, Envelope, Index, Input, Instant, Kind, Limit,
     Message, Moment, Node, Outgoing, Stamp, WriteId,
 };
 use quorate_test_seed::chosen_seed_or;
@@ -149,9 +149,12 @@ impl Step {
         let mut lies = Vec::new();
         for (at, sent) in self.effects.send.iter().enumerate() {
             // An early acknowledgement may grow up to what the disk has, and stay true.
-            let is_early = at + 1 < self.effects.send.len()
-                && matches!(sent.message.body, Body::AppendEntriesReply(_));
-            for (name, other) in of_message(sent, self).into_iter().filter(|_| !is_early) {
+            let is_early = at + 1 < self.effects.send.len();
+            let is_false = |name: &str| !(is_early && name == "AppendAccepted match_index");
+
+            for (name, other) in
+                of_message(sent, self).into_iter().filter(|(name, _)| is_false(name))
+            {
                 lies.push((name, changed(&|it| it.effects.send[at] = other.clone())));
             }
         }
