@@ -25,9 +25,10 @@ pub(crate) fn check(data: &Path) -> Result<(), WrongSetting> {
     if holds_node(&inner) {
         let inner = inner.display();
         warn!(
-            "--data may be one level too deep: {inner} is in use, but {data} has the files of a node \
-             too. Keep both. If keys are missing, first back up this cluster. Then stop each node that \
-             logs this line, and move {inner} out of {data}. {remedy}"
+            "--data may be one level too deep: it chooses the node in {inner}, but {data} has the files \
+             of a node too. Keep both. Take these steps only if keys are missing. First back up this \
+             cluster, stop each node with this warning, and move {inner} out of {data}. {remedy}. Once \
+             the old keys are back, `quorate restore` can add the backup"
         );
         return Ok(());
     }

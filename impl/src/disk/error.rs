@@ -73,7 +73,8 @@ pub enum OpenError {
     #[error(
         "{} belongs to node {found}, not to node {expected}: check the id, the path and the mount. \
          Keep the directory for node {found}. A node that has never stored a write can take a new \
-         directory on the same volume",
+         directory on the same volume. If its whole cluster has stored none, give each founder a new \
+         directory, because the others may remember the wrong id",
         .path.display()
     )]
     OtherNode {

@@ -122,7 +122,7 @@ fn host(lua: &Lua) -> mlua::Result<Table> {
     host.set("encode", lua.create_function(cjson::encode)?)?;
     host.set("decode", lua.create_function(cjson::decode)?)?;
 
-    let unpack = lua.load(include_str!("unpack.lua")).set_name("@prelude");
+    let unpack = lua.load(include_str!("unpack.lua")).set_name("@unpack");
     host.set("unpack", unpack.call::<Function>(lua.create_function(callee)?)?)?;
     Ok(host)
 }

@@ -3,6 +3,9 @@
 -- `callee` returns the name by which the script has called this `unpack`, and whether as a method.
 local callee = ...
 
+-- Locals are faster than globals.
+local select, type, unpack = select, type, unpack
+
 -- `LUAI_MAXCSTACK`: the arguments and the results of a C function share so many slots.
 local STACK_SLOTS = 8000
 
@@ -10,6 +13,10 @@ local STACK_SLOTS = 8000
 local function position(argument, default)
     if argument == nil then
         return default
+    end
+
+    if type(argument) == "number" and argument % 1 == 0 and -2 ^ 31 <= argument and argument < 2 ^ 31 then
+        return argument
     end
 
     local number = tonumber(argument)

@@ -99,9 +99,12 @@ fn an_error_names_the_function_as_the_script_has_called_it() {
 }
 
 #[test]
-fn after_a_tail_call_an_error_loses_only_its_position() {
+fn after_a_tail_call_an_error_loses_its_position_and_an_alias() {
     for statements in ["return unpack(5)", "return unpack(short, 1, 9000)"] {
         let [ours, luas] = ours_and_luas(statements);
         assert_eq!(ours, luas.replace("user_script:8: ", ""));
     }
+
+    let [ours, luas] = ours_and_luas("local other = unpack return other(5)");
+    assert_eq!(ours, luas.replace("user_script:8: ", "").replace("'other'", "'unpack'"));
 }

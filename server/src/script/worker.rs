@@ -82,8 +82,9 @@ impl ScriptWorker {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
             // The next worker asks again, because this one may have ended for another reason.
             Err(_) => {
+                worker.end();
                 worker = WorkerProcess::spawn()?;
-                let why = "the process ended when it asked for the filter. Allow the system call `seccomp`";
+                let why = "the process ended before it had the filter. Check that the system allows the call `seccomp`";
                 MissingConfinement { filter: Some(why.to_owned()), ..worker.confine(false)? }
             }
         };
@@ -225,7 +226,7 @@ pub(crate) fn serve() -> Result<(), CommandError> {
     let wants_filter = postcard::from_bytes(&receive(&mut link)?).map_err(io::Error::other)?;
     let socket = link.get_ref().as_raw_fd();
     let missing =
-        if wants_filter { confine::with_filter(socket)? } else { confine::without_filter() };
+        if wants_filter { confine::with_filter(socket) } else { confine::without_filter() };
     send(&mut link, &missing)?;
 
     while let Ok(request) = receive(&mut link) {

@@ -257,14 +257,16 @@ fn after_a_later_name_the_nodes_use_the_name_of_their_first_start() {
 fn a_new_node_that_had_a_wrong_id_gets_a_new_directory() {
     let mut cluster = Cluster::plan_founding("misnumbered", &ALL);
     cluster.set_argument(1, "--id", "2");
-    cluster.start(1);
-    logged(&cluster, 1, "the node runs");
-    cluster.kill(1);
+    [1, 3].into_iter().for_each(|id| cluster.start(id));
+    eventually("node 3 remembers the wrong node", || {
+        fs::read_to_string(cluster.directory(3).join("node/register")).ok()?.find("\nnode 2 ")
+    });
+    [1, 3].into_iter().for_each(|id| cluster.kill(id));
 
     cluster.set_argument(1, "--id", "1");
     assert_advises(
         &refusal(&mut cluster),
-        &["check the id", "Keep the directory", "never stored a write", "new directory"],
+        &["check the id", "Keep the directory", "never stored a write", "each founder a new"],
     );
 
     // `recover` saves data, so a new directory is no remedy there.
@@ -272,10 +274,10 @@ fn a_new_node_that_had_a_wrong_id_gets_a_new_directory() {
     assert!(!is_saved && !said.contains("new directory"), "{said}");
     assert_advises(&said, &["belongs to node 2", "--id"]);
 
-    use_new_directory(&mut cluster, 1);
+    ALL.into_iter().for_each(|id| use_new_directory(&mut cluster, id));
     cluster.start_all();
     set(&cluster, 1, "founded");
-    assert!(has_key(&cluster, 3, "founded"));
+    assert!(ALL.into_iter().all(|id| has_key(&cluster, id, "founded")));
 }
 
 const TOO_DEEP: &str = "one level too deep";
@@ -285,10 +287,11 @@ fn listing(folder: &Path) -> Vec<u8> {
     Command::new("ls").args(["-lAR", "--full-time"]).arg(folder).output().unwrap().stdout
 }
 
-/// Gives the node the `--data` that ends this message.
+/// Gives the node the `--data` that this message names.
 fn use_advised_data(cluster: &mut Cluster, id: u64, message: &str) {
     let (_, advised) = message.split_once("Use --data ").expect(message);
-    cluster.set_argument(id, "--data", advised.trim_end());
+    let (advised, _) = advised.split_once(". ").unwrap_or((advised, ""));
+    cluster.set_argument(id, "--data", advised);
 }
 
 #[test]
@@ -372,7 +375,10 @@ fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
     cluster.operate(1, &["backup", text(&backup)]);
     for (at, id) in ALL.into_iter().enumerate() {
         let warning = logged(&cluster, id, TOO_DEEP);
-        assert_advises(&warning, &["Keep both", "back up", "stop each node", "move", "Use --data"]);
+        assert_advises(
+            &warning,
+            &["Keep both", "back up", "stop each node", "move", "Use --data", "restore"],
+        );
 
         cluster.kill(id);
         fs::rename(outer[at].join("node"), beside[at].join("node")).unwrap();

@@ -46,10 +46,12 @@ const CALLS: &[&str] = &[
 /// These may take a step for each number up to `I`.
 const LONG_CALLS: &[&str] = &["table.insert(list, I, 1)", "string.rep(('x'):rep(1000), I)"];
 
-/// Lua finds the length of a table by doubling and halving, so few keys make `sparse` as long as an `int` allows.
+/// Lua finds the length of a table by doubling and halving, so few keys make `sparse` very long. The other keys
+/// only make room, because a table that grows gets an array, and then another length.
 const TABLES: &str = "local list, sparse = {1, 2, 3}, {}
-    for key = 1, 200 do sparse[key .. ''] = 0 end
-    for bit = 0, 30 do sparse[2^bit], sparse[2^31 - 2^bit] = 1, 1 end";
+    for key = 1, 130 do sparse[key .. ''] = 0 end
+    for bit = 0, 29 do sparse[2^bit], sparse[2^30 - 2^bit] = 1, 1 end
+    assert(#sparse == 2^30 - 1)";
 
 #[test]
 fn no_end_of_the_32_bit_range_crashes_the_interpreter() {

@@ -29,20 +29,25 @@ pub(super) fn without_filter() -> MissingConfinement {
 /// Every other thread must have begun its work, because the start of a thread needs forbidden calls.
 ///
 /// A system may kill the process for this. The node then starts another, which calls [`without_filter`].
-pub(super) fn with_filter(socket: RawFd) -> std::io::Result<MissingConfinement> {
-    // Some systems kill only the thread that asks. `join` then panics, so that the node does not wait.
-    let asking = std::thread::Builder::new().spawn(move || {
+pub(super) fn with_filter(socket: RawFd) -> MissingConfinement {
+    let ask = move || {
         let limits = limit_resources();
         let filter = seccomp::apply(socket).err().map(|error| error.to_string());
         MissingConfinement { limits, filter }
-    })?;
-    let missing = asking.join().expect("the thread does not panic");
+    };
+
+    // Some systems kill only the thread that asks. `join` then panics, so that the node does not wait.
+    let missing = match std::thread::Builder::new().spawn(ask) {
+        Ok(asking) => asking.join().expect("the thread does not panic"),
+        // The user is at the limit on tasks.
+        Err(_) => ask(),
+    };
 
     // If the filter refuses one of the timer's calls, these panic now. The limit on time would end unseen.
     std::thread::sleep(Duration::from_nanos(1));
     timer::processor_time();
 
-    Ok(missing)
+    missing
 }
 
 /// Returns the limits that the system refuses.
