@@ -1,5 +1,5 @@
--- Returns `unpack` for scripts. Lua 5.1.5 counts the results in a C `int`, and an optimising compiler drops its test for
--- an overflow (CVE-2025-46817). So Lua's own `unpack` gets only ranges that are known to fit on its stack.
+-- Returns `unpack` for scripts. Lua 5.1.5 counts the results in a C `int`, and an optimising compiler drops its
+-- test for an overflow (CVE-2025-46817). So Lua's own `unpack` gets only ranges that are known to fit on its stack.
 -- `callee` returns the name by which the script has called this `unpack`, and whether as a method.
 local callee = ...
 
