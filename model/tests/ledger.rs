@@ -96,7 +96,9 @@ fn every_link_of_the_claims_page_leads_to_a_file() {
         let file = root.join(if file.is_empty() { "CLAIMS.md" } else { file });
         assert!(file.is_file(), "the target of {link} does not exist");
         let target = std::fs::read_to_string(file).expect("the file is UTF-8");
-        let headings = target.lines().filter_map(|line| line.strip_prefix("## "));
+        let headings = target
+            .lines()
+            .filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")));
         let mut anchors = headings.map(|it| it.to_lowercase().replace(',', "").replace(' ', "-"));
         assert!(anchor.is_empty() || anchors.any(|it| it == anchor), "{link} names no heading");
     }

@@ -78,7 +78,11 @@ fn first_scripts_work(mut cluster: Cluster) {
     std::thread::scope(|scope| {
         let _load = Load(&is_over);
         for _ in 0..2 {
-            scope.spawn(|| while !is_over.load(Relaxed) {});
+            scope.spawn(|| {
+                while !is_over.load(Relaxed) {
+                    std::hint::spin_loop()
+                }
+            });
         }
 
         for number in 0..200 {
