@@ -6,8 +6,8 @@ use crate::common::play::{Outcome, play};
 use crate::common::script::{Move, Start, Turn};
 use crate::common::*;
 use quorate_spec::{
-    Body, Effects, Entries, EntryId, Fatal, Index, Input, Limit, Log, Node, Numbers, Outgoing,
-    Renumber, Term,
+    Body, Configuration, Effects, Entries, EntryId, Fatal, Index, Input, Limit, Log, Node, Numbers,
+    Outgoing, Renumber, Term,
 };
 
 /// Raises every term, and adds entries in front of every log.
@@ -63,6 +63,14 @@ fn renumber_effects(effects: &mut Effects) {
     }
     for Outgoing { message, .. } in &mut effects.send {
         message.renumber(LATER);
+
+        // A learner's inquiry has the form of a pre-vote, with a constant in place of its last entry.
+        // A search's renumbering keeps term 0, and so that constant. `LATER` does not.
+        if message.body.is_inquiry()
+            && let Body::PreVote { last, .. } = &mut message.body
+        {
+            *last = EntryId::ZERO;
+        }
     }
     if let Some(view) = &mut effects.publish {
         view.term = (LATER.term)(view.term);
@@ -148,6 +156,16 @@ fn the_notice_of_a_removal_by_entry_1_follows_the_added_entries() {
 
     let notice = append_configuration(entry(3, 8), 8, voters(&[1, 2, 4]), 4);
     assert!(sent(&effects).contains(&(3, notice)), "{effects:?}");
+}
+
+#[test]
+fn the_inquiry_of_a_learner_names_no_entry_however_the_log_is_numbered() {
+    let configuration = Configuration { learners: voters(&[1]).voters, ..voters(&[2]) };
+    let mut server = Setup { configuration, log: vec![1], ..Setup::default() }.start();
+    server.now = server.node.election_deadline().0;
+
+    let effects = assert_commutes(&mut server, (Move::Input(Input::Tick), 0));
+    assert!(effects.send[0].message.body.is_inquiry(), "{effects:?}");
 }
 
 /// The model shortens long logs in this way. Of several equal entries the last one stays.
