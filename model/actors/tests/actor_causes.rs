@@ -11,6 +11,7 @@ use quorate_spec::{
     Configuration, Duration, EntryId, HardState, Index, Instant, NodeId, Protocol, Refusal, Rules,
     Sound, Target, Term, WriteId,
 };
+use quorate_test_seed::{chosen_seed_or, with_chosen_seeds};
 use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::{Model, Path};
 
@@ -177,7 +178,7 @@ impl Run {
         for _ in 0..400 {
             let actions = self.actions();
             let total: usize = actions.iter().map(weight).sum();
-            dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(seed * 2 + 1);
+            dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(seed << 1 | 1);
 
             let mut left = (dice >> 33) as usize % total;
             let action = actions.into_iter().find(|action| {
@@ -408,7 +409,7 @@ fn a_property_without_words_gets_the_broken_rule() {
 fn prop_the_journals_add_no_step_and_remove_none() {
     for scenario in ["lease", "transfer", "twice", "handover", "install", "read"] {
         let mut run = Run::start(scenario, "");
-        run.wander(1);
+        run.wander(chosen_seed_or(1));
 
         let plain = model(run.model.cfg.scenario, Bug::None);
         let mut state = plain.init_states().remove(0);
@@ -490,7 +491,7 @@ fn prop_no_step_of_the_sound_rules_is_blamed() {
 
     for scenario in walks.into_iter().chain(searches) {
         let mut run = Run::start(scenario, "");
-        for seed in 0..40 {
+        for seed in with_chosen_seeds(0..40) {
             assert_eq!(run.wander(seed), None, "{scenario}, seed {seed}: {:#?}", run.lines);
         }
     }
