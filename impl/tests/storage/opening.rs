@@ -74,7 +74,9 @@ async fn a_directory_of_another_node_or_cluster_is_refused_with_advice() {
     assert_eq!(
         refusal(&disk, other_node),
         "DIR belongs to node 1, not to node 2: check the id, the path and the mount. Keep the \
-         directory for node 1"
+         directory for node 1. A node that has never stored a write can take a new directory on the \
+         same volume. If its whole cluster has stored none, give each founder a new directory, because \
+         the others may remember the wrong id"
     );
 }
 
