@@ -32,9 +32,20 @@ pub(crate) fn checked(line: &str) -> (i32, serde_json::Value, String) {
     (output.status.code().unwrap(), report, Vec::from_iter(text.split_whitespace()).join(" "))
 }
 
+/// If another program has the default port, `explore` would report that first.
+fn on_any_port<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
+    let has_destination = arguments.contains(&"--address") || arguments.contains(&"--export");
+
+    let mut arguments = arguments.to_vec();
+    if arguments.first() == Some(&"explore") && !has_destination {
+        arguments.insert(1, "--address=127.0.0.1:0");
+    }
+    arguments
+}
+
 /// The error message of a refused command line: one line, with exit code 2.
 pub(crate) fn refusal(arguments: &[&str]) -> String {
-    let output = quorate_model(arguments);
+    let output = quorate_model(&on_any_port(arguments));
     let text = String::from_utf8(output.stderr).expect("UTF-8");
     assert_eq!(output.status.code(), Some(2), "{arguments:?}: {text}");
     assert!(output.stdout.is_empty(), "{arguments:?} prints only the error");
