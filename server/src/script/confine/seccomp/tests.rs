@@ -1,4 +1,4 @@
-//! A child process attempts all that the filter forbids, on files and processes of its own. It has no resource limits.
+//! A child process attempts all that the filter forbids, on files and processes of its own.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, IoSliceMut, Read, Write};
@@ -14,14 +14,24 @@ use nix::sys::{ptrace, signal};
 use nix::unistd::Pid;
 use quorate_test_support::skip::skipped;
 
-/// Tells the child whether to set the filter.
-const ROLE: &str = "HAS_FILTER";
+use crate::script::confine::with_filter;
+
+/// Tells the child how to confine itself. As `filter`, it sets no resource limits, which could hide a gap in the filter.
+const ROLE: &str = "CONFINEMENT";
 const DENIED: &str = "Operation not permitted";
 
 #[test]
 fn under_the_filter_a_process_reaches_no_file_no_network_and_no_other_process() {
-    let outcomes = outcomes_of_a_child(true);
+    assert_all_are_denied(outcomes_of_a_child("filter"));
+}
 
+#[test]
+fn a_process_that_can_start_no_further_thread_gets_the_filter_too() {
+    assert_all_are_denied(outcomes_of_a_child("no thread"));
+}
+
+#[track_caller]
+fn assert_all_are_denied(outcomes: Vec<String>) {
     assert_eq!(outcomes.len(), 18, "{outcomes:#?}");
     for outcome in outcomes {
         assert!(outcome.contains(DENIED), "{outcome}");
@@ -31,7 +41,7 @@ fn under_the_filter_a_process_reaches_no_file_no_network_and_no_other_process() 
 /// Otherwise something else than the filter could be what refuses an attempt.
 #[test]
 fn without_the_filter_none_of_these_attempts_is_denied() {
-    let outcomes = outcomes_of_a_child(false);
+    let outcomes = outcomes_of_a_child("none");
 
     assert_eq!(outcomes.len(), 18, "{outcomes:#?}");
     for outcome in outcomes.iter().filter(|outcome| outcome.contains(DENIED)) {
@@ -40,20 +50,46 @@ fn without_the_filter_none_of_these_attempts_is_denied() {
     }
 }
 
+/// Rust cannot call `mmap` without `unsafe`, so Python does.
+#[test]
+fn under_the_filter_new_memory_is_neither_a_program_nor_a_file() {
+    let standard_output = 1;
+    let program = super::program(standard_output).expect("the filter compiles");
+    let instructions = program.iter().map(|it| format!("{},{},{},{}", it.code, it.jt, it.jf, it.k));
+
+    let script = include_str!("tests/map_memory.py");
+    let Ok(output) = Command::new("python3").args(["-c", script]).args(instructions).output()
+    else {
+        return skipped("install python3");
+    };
+
+    let expected = "before: data done, program done, file done\n\
+                    after: data done, program EPERM, file EPERM\n";
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
+}
+
 /// One line for each attempt.
-fn outcomes_of_a_child(has_filter: bool) -> Vec<String> {
+fn outcomes_of_a_child(role: &str) -> Vec<String> {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
     let (ours, theirs) = UnixStream::pair().expect("the system has sockets");
 
-    let status = Command::new(std::env::current_exe().expect("the test has a file"))
-        .args(["--ignored", "seccomp::tests::attempt_everything"])
-        .env(ROLE, has_filter.to_string())
+    let mut command = Command::new(std::env::current_exe().expect("the test has a file"));
+    if role == "no thread" {
+        // No stack of this size fits into memory. A limit on tasks would not hold for root.
+        command.env("RUST_MIN_STACK", (1_u64 << 60).to_string());
+    }
+
+    let status = command
+        .args(["--ignored", "--test-threads=1", "seccomp::tests::attempt_everything"])
+        .env(ROLE, role)
         .current_dir(&folder)
         .stdin(OwnedFd::from(theirs))
         .stdout(Stdio::null())
         .status();
     assert!(status.expect("the test runs itself").success());
 
+    // The command still has the child's end of the socket, so the text would never end.
+    drop(command);
     let outcomes = io::read_to_string(ours).expect("the child sends text");
     outcomes.lines().map(str::to_owned).collect()
 }
@@ -61,7 +97,7 @@ fn outcomes_of_a_child(has_filter: bool) -> Vec<String> {
 #[test]
 #[ignore = "the child process of the other tests in this file"]
 fn attempt_everything() -> io::Result<()> {
-    let Ok(has_filter) = std::env::var(ROLE) else { return Ok(()) };
+    let Ok(role) = std::env::var(ROLE) else { return Ok(()) };
     let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
 
     for name in ["read", "rename", "remove"] {
@@ -78,8 +114,11 @@ fn attempt_everything() -> io::Result<()> {
     let victim = Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
     let pid = Pid::from_raw(victim.id().cast_signed());
 
-    if has_filter == "true" {
+    if role == "filter" {
         super::apply(socket.as_raw_fd()).map_err(io::Error::other)?;
+    } else if role == "no thread" {
+        assert!(std::thread::Builder::new().spawn(|| ()).is_err());
+        assert_eq!(with_filter(socket.as_raw_fd()).filter, None);
     }
 
     let mut report = |what: &str, outcome: io::Result<()>| match outcome {
@@ -102,7 +141,8 @@ fn attempt_everything() -> io::Result<()> {
     report("send from an open socket", open_socket.send_to(b"data", udp_address).map(drop))?;
 
     report("start a program", Command::new("true").status().map(drop))?;
-    report("start a thread", std::thread::Builder::new().spawn(|| ()).map(drop))?;
+    let thread = std::thread::Builder::new().stack_size(1 << 20);
+    report("start a thread", thread.spawn(|| ()).map(drop))?;
     // A real program would end the report. Without the filter, the error is that this one is missing.
     report("become a program", Err(Command::new("./missing").exec()))?;
 
