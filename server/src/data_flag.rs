@@ -1,4 +1,4 @@
-//! Notices a `--data` that is one level too deep. The node's files lie in the folder `node` below `--data`, and
+//! Notices a `--data` that is too deep. The node's files lie in the folder `node` below `--data`, and
 //! logs and errors print that longer path. As `--data`, it would give the node a new, empty directory inside its real one.
 
 use std::fs::File;
@@ -13,30 +13,50 @@ use crate::settings::WrongSetting;
 const SIGNATURE: &[u8] = b"quorate format ";
 
 /// Refuses a `--data` that has the files of a node itself. If a further node exists below it, this only warns.
+/// It also warns of a deeper path, such as `DATA/node/log`, which an operator may have chosen on purpose.
 pub(crate) fn check(data: &Path) -> Result<(), WrongSetting> {
+    let inner = data.join("node");
+
     if !has_identity(data) {
+        if let Some(outer) = enclosing_node(data) {
+            warn_of_nesting("too deep", &inner, &outer);
+        }
         return Ok(());
     }
-
-    let inner = data.join("node");
-    let remedy = remedy(data);
-    let data = data.display();
 
     if holds_node(&inner) {
-        let inner = inner.display();
-        warn!(
-            "--data may be one level too deep: it chooses the node in {inner}, but {data} has the files \
-             of a node too. Keep both. Take these steps only if keys are missing. First back up this \
-             cluster, stop each node with this warning, and move {inner} out of {data}. {remedy}. Once \
-             the old keys are back, `quorate restore` can add the backup"
-        );
+        warn_of_nesting("one level too deep", &inner, data);
         return Ok(());
     }
 
+    let remedy = remedy(data);
+    let data = data.display();
     Err(WrongSetting(format!(
         "--data is one level too deep: {data} has the files of a node, which belong in a folder `node` \
          below --data. {remedy}"
     )))
+}
+
+fn warn_of_nesting(mistake: &str, inner: &Path, outer: &Path) {
+    let remedy = remedy(outer);
+    let inner = inner.display();
+    let outer = outer.display();
+
+    warn!(
+        "--data may be {mistake}: it chooses the node in {inner}, but {outer} has the files of a node \
+         too. Keep both. Take these steps only if keys are missing. First back up this cluster, stop \
+         each node with this warning, and move {inner} out of {outer}. {remedy}. Once the old keys are \
+         back, `quorate restore` can add the backup"
+    );
+}
+
+/// The nearest folder around `data` that has the files of a node.
+fn enclosing_node(data: &Path) -> Option<PathBuf> {
+    // The folder may not exist yet, and its path may have links or `..`.
+    let absolute = std::path::absolute(data).ok()?;
+    let existing = absolute.ancestors().find_map(|folder| folder.canonicalize().ok())?;
+
+    existing.ancestors().find(|folder| has_identity(folder)).map(Path::to_path_buf)
 }
 
 /// Whether the folder has Quorate's file `identity`, and not another program's file of that name.

@@ -392,6 +392,39 @@ fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
 }
 
 #[test]
+fn a_folder_inside_the_files_of_a_node_starts_with_a_warning() {
+    let mut cluster = filled("inside", &[1]);
+    let data = cluster.directory(1);
+    let node = data.join("node");
+    cluster.stop(1);
+
+    // This path only passes through the node's folder.
+    cluster.set_argument(1, "--data", text(&node.join("../second")));
+    cluster.start_all();
+    cluster.stop(1);
+    assert!(!cluster.log(1).contains("too deep"));
+
+    for inner in ["log", "log/new/folder"] {
+        cluster.set_argument(1, "--data", text(&node.join(inner)));
+        cluster.start_all();
+        assert!(!has_key(&cluster, 1, "0"));
+        cluster.stop(1);
+
+        let log = cluster.log(1);
+        let warning = log.lines().rfind(|line| line.contains("may be too deep")).expect(&log);
+        assert_advises(warning, &["Keep both", "back up", "stop each node", "move", "Use --data"]);
+
+        let aside = data.join(inner.replace('/', "-"));
+        fs::rename(node.join(inner).join("node"), aside).unwrap();
+        use_advised_data(&mut cluster, 1, warning);
+        cluster.start(1);
+        has_all_keys(&cluster, 1);
+        cluster.stop(1);
+    }
+    assert_eq!(cluster.log(1).matches("may be too deep").count(), 2);
+}
+
+#[test]
 fn a_file_identity_of_another_program_is_no_mistake() {
     let mut cluster = Cluster::plan_founding("foreign", &[1]);
     fs::create_dir(cluster.directory(1)).unwrap();
