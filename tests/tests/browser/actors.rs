@@ -110,7 +110,7 @@ async fn no_click_leaves_the_bounds_of_the_clocks() {
 #[ignore = "writes docs/actors.png: just pictures"]
 async fn screenshots() {
     let page = Page::open().await.expect("a browser is installed");
-    page.size(1200, 660).await;
+    page.size(1200, 740).await;
     let _program = explore(&page, "NoJointConsensus", "ElectionSafety").await;
     page.picture(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/actors.png")).await;
     page.close().await;
