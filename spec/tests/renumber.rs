@@ -144,7 +144,7 @@ fn prop_a_step_commutes_with_renumbering_terms_and_indices() {
     check(4_000, law as fn(Start, Vec<Turn>));
 }
 
-/// A real log begins with a no-op, but that of a random script may begin with a configuration.
+/// In a real cluster, entry 1 is a leader's no-op. A random script can put a configuration there.
 #[test]
 fn the_notice_of_a_removal_by_entry_1_follows_the_added_entries() {
     let mut server = Setup::default().start();

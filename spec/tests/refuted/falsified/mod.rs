@@ -34,7 +34,10 @@ const NOT_NEEDED: &[(&[&str], &str)] = &[
         ],
         "the proof lets any server receive any request",
     ),
-    (&["Copy from"], "a committed entry is committed, whoever reports it"),
+    (
+        &["Copy from"],
+        "the receiver takes only a committed entry from a copy, whichever server has sent it",
+    ),
     (
         &[
             "VoteRejection to",
@@ -233,7 +236,8 @@ fn falsify(seed: u64) -> BTreeMap<String, Option<Step>> {
     for script in 0..600 {
         let mut server = Start::arbitrary(random).server();
         server.restart_at(server.now);
-        let (params, now) = (server.protocol.params, Instant(server.now));
+        let params = server.protocol.params;
+        let now = Instant(server.now);
         let mut monitor = Monitor::start(params, now, server.disk.clone(), &server.node).unwrap();
 
         for turn in Vec::<Turn>::arbitrary(random) {
