@@ -8,8 +8,8 @@ use crate::common::script::{Move, SERVERS, Start, Turn};
 use crate::common::*;
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::{
-    Body, Envelope, Input, Instant, Message, NodeId, Outgoing, ReadView, Rename, Stamp, Term,
-    WriteId,
+    AddedInput, Body, Envelope, Index, Input, Instant, Message, NodeId, Outgoing, ReadView, Rename,
+    Stamp, Term, WriteId,
 };
 
 /// Shifts the times of an input. Only replies carry times of the receiver's clock.
@@ -31,56 +31,98 @@ fn rebased_view(view: ReadView, now: Instant, to: Instant) -> ReadView {
     ReadView { lease_until: view.lease_until.filter(|until| now < *until).map(moved), ..view }
 }
 
+/// Plays the move at this server and at a copy whose clock is shifted to `to`, and compares the results.
+/// `seen` is the last view that the server has published.
+fn assert_shift_commutes(
+    server: &mut Server,
+    seen: &mut ReadView,
+    (chosen, draw): (Move, u64),
+    to: Instant,
+) {
+    let params = server.protocol.params;
+    let now = Instant(server.now);
+    let mut moved = server.clone();
+    moved.now = to.0;
+    moved.node.rebase(&params, now, to);
+
+    let deadline = |server: &Server| match server.next_deadline() {
+        u64::MAX => None,
+        at => Some(at.saturating_sub(server.now)),
+    };
+    assert_eq!(deadline(&moved), deadline(server), "{:?}", server.node);
+    let horizon = |s: &Server| s.protocol.horizon(&s.node, Instant(s.now)).0 - s.now;
+    assert_eq!(horizon(&moved), horizon(server));
+
+    let moved_move = match &chosen {
+        Move::Input(input) => Move::Input(rebased(input, now, to)),
+        Move::Wait(_) | Move::Poll(..) => chosen.clone(),
+    };
+    let mut moved_outcome = play(&mut moved, (moved_move, draw));
+    let mut outcome = play(server, (chosen.clone(), draw));
+    if let Some(request) = &mut outcome.request {
+        request.message.rebase(now, to);
+    }
+
+    // Readers use the last view that was published.
+    let moved_seen = moved_outcome.effects.publish.take().unwrap_or(rebased_view(*seen, now, to));
+    *seen = outcome.effects.publish.take().unwrap_or(*seen);
+    assert_eq!(
+        rebased_view(moved_seen, Instant(moved.now), to),
+        rebased_view(*seen, Instant(server.now), to)
+    );
+    assert_eq!(moved_outcome, outcome);
+
+    // A failed snapshot becomes a probe, and only the copy has forgotten that its last request has left.
+    // The next request must be the same anyway, and ends that difference.
+    let mut real = server.clone();
+    if let Move::Input(Input::SnapshotFailed { peer, .. }) = chosen {
+        let mut request = real.poll(peer.0);
+        request.iter_mut().for_each(|request| request.message.rebase(now, to));
+        assert_eq!(moved.poll(peer.0), request);
+    }
+
+    // A step may leave something that `rebase` would forget, so both sides are shifted once more.
+    real.node.rebase(&params, Instant(real.now), to);
+    moved.node.rebase(&params, Instant(moved.now), to);
+    assert_eq!(real.node, moved.node);
+}
+
 /// The law of `Node::rebase`: it makes no difference whether the step or the shift comes first.
 ///
-/// `to` must be later than every span that the node still remembers. A step may leave something
-/// that `rebase` would forget, so the test shifts both sides once more at the end.
+/// `to` must be later than every span that the node still remembers.
 #[test]
 fn prop_a_step_commutes_with_shifting_the_clock() {
-    fn law(start: Start, script: Vec<Turn>, to: u16) {
+    fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>, to: u16) {
         let mut server = start.server();
-        let (params, to) = (server.protocol.params, Instant(400 * E + u64::from(to) * 4));
         let mut seen = server.read_view();
+        let to = Instant(400 * E + u64::from(to) * 4);
+
         for turn in script {
-            let (chosen, draw) = turn.resolve(&server.node);
-            let now = Instant(server.now);
-            let mut moved = server.clone();
-            moved.now = to.0;
-            moved.node.rebase(&params, now, to);
-            let deadline = |server: &Server| match server.next_deadline() {
-                u64::MAX => None,
-                at => Some(at.saturating_sub(server.now)),
-            };
-            assert_eq!(deadline(&moved), deadline(&server), "{:?}", server.node);
-            let horizon = |s: &Server| s.protocol.horizon(&s.node, Instant(s.now)).0 - s.now;
-            assert_eq!(horizon(&moved), horizon(&server));
-            let mut moved_outcome = match &chosen {
-                Move::Input(input) => {
-                    play(&mut moved, (Move::Input(rebased(input, now, to)), draw))
-                }
-                Move::Wait(_) | Move::Poll(..) => play(&mut moved, (chosen.clone(), draw)),
-            };
-            let mut outcome = play(&mut server, (chosen, draw));
-            if let Some(request) = &mut outcome.request {
-                request.message.rebase(now, to);
-            }
-            // Readers use the last view that was published.
-            let mut moved_seen = rebased_view(seen, now, to);
-            let (published, moved_to) = (outcome.effects.publish.take(), Instant(moved.now));
-            seen = published.unwrap_or(seen);
-            moved_seen = moved_outcome.effects.publish.take().unwrap_or(moved_seen);
-            assert_eq!(
-                rebased_view(moved_seen, moved_to, to),
-                rebased_view(seen, Instant(server.now), to)
-            );
-            assert_eq!(moved_outcome, outcome);
-            let (mut left, mut right) = (server.node.clone(), moved.node);
-            left.rebase(&params, Instant(server.now), to);
-            right.rebase(&params, Instant(moved.now), to);
-            assert_eq!(left, right);
+            let chosen = turn.resolve_with_help(IS_HELPED, &server);
+            assert_shift_commutes(&mut server, &mut seen, chosen, to);
         }
     }
-    check(5_000, law as fn(Start, Vec<Turn>, u16));
+    check(5_000, law::<false> as fn(Start, Vec<Turn>, u16));
+    check(2_000, law::<true> as fn(Start, Vec<Turn>, u16));
+}
+
+#[test]
+fn a_failed_snapshot_is_sent_again_even_if_the_shift_has_forgotten_when_it_left() {
+    let mut server = Setup { log: vec![1], ..Setup::default() }.lead(&[2]);
+    let term = server.term();
+    server.sync();
+    server.receive(2, term, accepted(2));
+    server.step(Input::SnapshotTaken { index: Index(2) });
+
+    let is_snapshot = |sent: Outgoing| matches!(sent.message.body, Body::InstallSnapshot { .. });
+    assert!(server.poll(3).is_some_and(is_snapshot));
+    server.now += HEARTBEAT;
+
+    let failure = Move::Input(Input::SnapshotFailed { peer: n(3), index: Index(2) });
+    let mut seen = server.read_view();
+    assert_shift_commutes(&mut server, &mut seen, (failure, 0), Instant(400 * E));
+
+    assert!(server.poll(3).is_some_and(is_snapshot));
 }
 
 /// The second shift has nothing left to forget.
@@ -106,10 +148,10 @@ fn prop_shifting_the_clock_twice_equals_shifting_it_once() {
 /// The law of `Node::renumber_writes`: only the order of the numbers matters.
 #[test]
 fn prop_a_step_commutes_with_renumbering_the_writes() {
-    fn law(start: Start, script: Vec<Turn>) {
+    fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
-            let (chosen, draw) = turn.resolve(&server.node);
+            let (chosen, draw) = turn.resolve_with_help(IS_HELPED, &server);
             let mut moved = server.clone();
             let by = moved.node.renumber_writes();
             let less = |id: WriteId| WriteId(id.0.saturating_sub(by));
@@ -129,7 +171,8 @@ fn prop_a_step_commutes_with_renumbering_the_writes() {
             assert_eq!(node, moved.node);
         }
     }
-    check(2_000, law as fn(Start, Vec<Turn>));
+    check(2_000, law::<false> as fn(Start, Vec<Turn>));
+    check(1_000, law::<true> as fn(Start, Vec<Turn>));
 }
 
 /// Plays the same moves on two servers. One keeps its real rounds of reads. The other is renumbered
@@ -211,13 +254,14 @@ impl RoundTwins {
 /// loses no run.
 #[test]
 fn prop_a_step_commutes_with_renumbering_read_rounds() {
-    fn law(start: Start, script: Vec<Turn>) {
+    fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>) {
         let mut twins = RoundTwins::of(start.server());
         for turn in script {
-            twins.play(turn.resolve(&twins.real.node));
+            twins.play(turn.resolve_with_help(IS_HELPED, &twins.real));
         }
     }
-    check(5_000, law as fn(Start, Vec<Turn>));
+    check(5_000, law::<false> as fn(Start, Vec<Turn>));
+    check(2_000, law::<true> as fn(Start, Vec<Turn>));
 }
 
 /// The only voter serves a read without a request. The next read joins that read's round, which
@@ -303,62 +347,97 @@ impl Arbitrary for Names {
     }
 }
 
+type NewName<'a> = &'a dyn Fn(NodeId) -> NodeId;
+
+fn renamed_server(server: &Server, new_name: NewName<'_>) -> Server {
+    let mut renamed = server.clone();
+    renamed.node.rename(new_name);
+    renamed
+}
+
+fn renamed_move(mut chosen: Move, new_name: NewName<'_>) -> Move {
+    match &mut chosen {
+        Move::Input(Input::Receive(envelope)) => envelope.rename(new_name),
+        Move::Input(Input::ChangeMembers(target)) => target.rename(new_name),
+        Move::Poll(peer, _)
+        | Move::Input(Input::SnapshotFailed { peer, .. } | Input::TransferLeadership(peer)) => {
+            peer.rename(new_name);
+        }
+        Move::Wait(_) | Move::Input(_) => {}
+    }
+    chosen
+}
+
+fn renamed_outcome(mut outcome: Outcome, new_name: NewName<'_>) -> Outcome {
+    let Outcome { effects, request } = &mut outcome;
+    effects.persist.iter_mut().for_each(|persist| persist.write.rename(new_name));
+    effects.install.iter_mut().for_each(|snapshot| snapshot.rename(new_name));
+    effects.publish.iter_mut().for_each(|view| view.leader.rename(new_name));
+
+    for Outgoing { to, message, .. } in effects.send.iter_mut().chain(request) {
+        to.rename(new_name);
+        message.rename(new_name);
+    }
+    outcome
+}
+
+/// Clears the reasons for refusals, and sorts the messages whose order depends on names.
+fn comparable(mut outcome: Outcome) -> Outcome {
+    outcome.effects.refused.clear();
+
+    // Only the messages to removed servers have no order. No other AppendEntries is a reply.
+    let is_dismissal =
+        |outgoing: &Outgoing| matches!(outgoing.message.body, Body::AppendEntries { .. });
+    let sent = std::mem::take(&mut outcome.effects.send);
+    let (mut dismissals, replies): (Vec<_>, Vec<_>) = sent.into_iter().partition(is_dismissal);
+    dismissals.sort_by_key(|outgoing| outgoing.to);
+
+    outcome.effects.send = [replies, dismissals].concat();
+    outcome
+}
+
+/// Plays the move at this server and at a renamed copy, and compares the results.
+fn assert_move_commutes(server: &mut Server, (chosen, draw): (Move, u64), new_name: NewName<'_>) {
+    let mut twin = renamed_server(server, new_name);
+    let twin_outcome = play(&mut twin, (renamed_move(chosen.clone(), new_name), draw));
+
+    let outcome = renamed_outcome(play(server, (chosen, draw)), new_name);
+
+    assert_eq!(renamed_server(server, new_name).node, twin.node);
+    assert_eq!(comparable(outcome), comparable(twin_outcome));
+}
+
+fn assert_added_input_commutes(mut server: Server, input: AddedInput, new_name: NewName<'_>) {
+    let mut twin = renamed_server(&server, new_name);
+    let mut twin_input = input.clone();
+    twin_input.rename(new_name);
+    let (twin_effects, twin_sent) = twin.step_added(twin_input);
+    let twin_outcome = Outcome { effects: twin_effects, request: None };
+
+    let (effects, mut sent) = server.step_added(input);
+    let outcome = renamed_outcome(Outcome { effects, request: None }, new_name);
+    sent.iter_mut().for_each(|outgoing| outgoing.envelope.rename(new_name));
+
+    assert_eq!(renamed_server(&server, new_name).node, twin.node);
+    assert_eq!(comparable(outcome), comparable(twin_outcome));
+    assert_eq!(sent, twin_sent);
+}
+
 /// The law of `Rename`: the rules only ask whether two ids are equal.
 #[test]
 fn prop_a_step_commutes_with_renaming_the_servers() {
-    fn law(start: Start, script: Vec<Turn>, Names(names): Names) {
-        let other_name = |id: NodeId| names[id.0 as usize - 1];
+    fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>, Names(names): Names) {
+        let new_name = |id: NodeId| names[id.0 as usize - 1];
         let mut server = start.server();
+
         for turn in script {
-            let (chosen, draw) = turn.resolve(&server.node);
-            let mut moved = server.clone();
-            moved.node.rename(&other_name);
-            let moved_move = match chosen.clone() {
-                Move::Input(Input::Receive(mut envelope)) => {
-                    envelope.rename(&other_name);
-                    Move::Input(Input::Receive(envelope))
-                }
-                Move::Input(Input::ChangeMembers(mut target)) => {
-                    target.rename(&other_name);
-                    Move::Input(Input::ChangeMembers(target))
-                }
-                Move::Poll(peer, limit) => Move::Poll(other_name(peer), limit),
-                Move::Input(Input::SnapshotFailed { peer, index }) => {
-                    let peer = other_name(peer);
-                    Move::Input(Input::SnapshotFailed { peer, index })
-                }
-                Move::Input(Input::TransferLeadership(to)) => {
-                    Move::Input(Input::TransferLeadership(other_name(to)))
-                }
-                Move::Wait(_) | Move::Input(_) => chosen.clone(),
-            };
-            let moved_outcome = play(&mut moved, (moved_move, draw));
-            let mut outcome = play(&mut server, (chosen, draw));
-            let Outcome { effects, request } = &mut outcome;
-            effects.persist.iter_mut().for_each(|persist| persist.write.rename(&other_name));
-            effects.install.iter_mut().for_each(|snapshot| snapshot.rename(&other_name));
-            effects.publish.iter_mut().for_each(|view| view.leader.rename(&other_name));
-            for Outgoing { to, message, .. } in effects.send.iter_mut().chain(request) {
-                to.rename(&other_name);
-                message.rename(&other_name);
-            }
-            let mut node = server.node.clone();
-            node.rename(&other_name);
-            let comparable = |mut outcome: Outcome| {
-                outcome.effects.refused.clear();
-                // Only the messages to removed servers have no order. No other AppendEntries is a reply.
-                let is_dismissal = |outgoing: &Outgoing| {
-                    matches!(outgoing.message.body, Body::AppendEntries { .. })
-                };
-                let sent = std::mem::take(&mut outcome.effects.send);
-                let (mut dismissals, replies): (Vec<_>, Vec<_>) =
-                    sent.into_iter().partition(is_dismissal);
-                dismissals.sort_by_key(|outgoing| outgoing.to);
-                outcome.effects.send = [replies, dismissals].concat();
-                outcome
-            };
-            assert_eq!((node, comparable(outcome)), (moved.node, comparable(moved_outcome)));
+            let added_input = turn.added_input(&server.node);
+            assert_added_input_commutes(server.clone(), added_input, &new_name);
+
+            let chosen = turn.resolve_with_help(IS_HELPED, &server);
+            assert_move_commutes(&mut server, chosen, &new_name);
         }
     }
-    check(2_000, law as fn(Start, Vec<Turn>, Names));
+    check(2_000, law::<false> as fn(Start, Vec<Turn>, Names));
+    check(1_000, law::<true> as fn(Start, Vec<Turn>, Names));
 }

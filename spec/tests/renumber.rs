@@ -10,10 +10,17 @@ use quorate_spec::{
     Outgoing, Renumber, Term,
 };
 
+/// There are many, so that the law fails for a rule such as `index < 100`. Together with a script's own
+/// entries, they must stay below `catch_up_lag` and `max_uncommitted`, which count entries on purpose.
+const ADDED_ENTRIES: u64 = 503;
+
 /// Raises every term, and adds entries in front of every log.
 const LATER: Numbers<'_> = Numbers {
     term: &|term| Term(term.0.saturating_add(7)),
-    index: &|index| if index == Index::ZERO { index } else { Index(index.0.saturating_add(3)) },
+    index: &|index| match index {
+        Index::ZERO => index,
+        _ => Index(index.0.saturating_add(ADDED_ENTRIES)),
+    },
 };
 
 fn moved_id(id: EntryId) -> EntryId {
@@ -134,14 +141,15 @@ fn assert_commutes(server: &mut Server, (chosen, draw): (Move, u64)) -> Effects 
 
 #[test]
 fn prop_a_step_commutes_with_renumbering_terms_and_indices() {
-    fn law(start: Start, script: Vec<Turn>) {
+    fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
-            let chosen = turn.resolve(&server.node);
+            let chosen = turn.resolve_with_help(IS_HELPED, &server);
             assert_commutes(&mut server, chosen);
         }
     }
-    check(4_000, law as fn(Start, Vec<Turn>));
+    check(4_000, law::<false> as fn(Start, Vec<Turn>));
+    check(2_000, law::<true> as fn(Start, Vec<Turn>));
 }
 
 /// In a real cluster, entry 1 is a leader's no-op. A random script can put a configuration there.
@@ -154,7 +162,8 @@ fn the_notice_of_a_removal_by_entry_1_follows_the_added_entries() {
     let request = message_from(3, 1, pre_vote(entry(0, 0), 7));
     let effects = assert_commutes(&mut server, (Move::Input(request), 0));
 
-    let notice = append_configuration(entry(3, 8), 8, voters(&[1, 2, 4]), 4);
+    let last_added = entry(ADDED_ENTRIES, 8);
+    let notice = append_configuration(last_added, 8, voters(&[1, 2, 4]), ADDED_ENTRIES + 1);
     assert!(sent(&effects).contains(&(3, notice)), "{effects:?}");
 }
 

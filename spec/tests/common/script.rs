@@ -8,7 +8,10 @@ use quorate_spec::{
 };
 
 use super::dice::Dice;
-use super::{E, HEARTBEAT, Server, Setup, accepted, joint, params, pre_vote_reply, vote, voters};
+use super::{
+    E, HEARTBEAT, Server, Setup, accepted, ask_for, conflict, joint, n, params, pre_vote_reply,
+    vote, voters,
+};
 
 /// When the server's clock starts. Tests shift times, so this is far from 0.
 pub(crate) const BEGIN: u64 = 100_000;
@@ -137,6 +140,50 @@ impl Turn {
             _ => Move::Input(Input::Receive(some_envelope(&mut dice, node))),
         };
         (chosen, draw)
+    }
+
+    /// With `is_helped`, two of three moves are [helpful](helpful_move).
+    pub(crate) fn resolve_with_help(&self, is_helped: bool, server: &Server) -> (Move, u64) {
+        let mut dice = self.0.clone();
+        let draw = dice.next();
+
+        if !is_helped || dice.one_in(3) {
+            return self.resolve(&server.node);
+        }
+        (helpful_move(&mut dice, &server.node, server.now), draw)
+    }
+
+    /// An added input for a server in this state.
+    pub(crate) fn added_input(&self, node: &Node) -> AddedInput {
+        some_added_input(&mut self.0.clone(), node)
+    }
+}
+
+/// The moves that let a server lead, commit, send snapshots and change its voters. Random moves rarely get that far.
+pub(crate) fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
+    let from = n(2 + dice.below(4));
+    let term = node.current_term();
+    let peer = node.leadership().and_then(|it| it.peers.get(&from));
+    let next_index = peer.map_or(Index::ZERO, |peer| peer.next_index);
+    let answer = |body| {
+        let stamp =
+            Stamp { round: node.leadership().map_or(0, |it| it.round), sent: Some(Instant(now)) };
+        let message = Message { term, stamp, body };
+        Move::Input(Input::Receive(Envelope { from, to: n(1), message }))
+    };
+
+    match (dice.below(8), node.campaign()) {
+        (0 | 1, _) => Move::Input(Input::Persisted(node.last_write())),
+        (2 | 3, _) => Move::Poll(from, Limit { entries: 9 }),
+        (4, Some(_)) => answer(vote(true)),
+        (_, Some(campaign)) => answer(pre_vote_reply(term.0, campaign.round.0, true)),
+        (4, None) if dice.one_in(2) => {
+            Move::Input(Input::SnapshotTaken { index: node.commit_index() })
+        }
+        (4, None) => Move::Input(ask_for(dice.pick(&[&[1, 2][..], &[2, 3], &[1, 2, 3, 4]]), &[])),
+        (5, None) if node.is_leader() => answer(conflict(next_index.previous().0, EntryId::ZERO)),
+        (_, None) if node.is_leader() => answer(accepted(node.log().last().index.0)),
+        (_, None) => Move::Input(Input::Campaign),
     }
 }
 

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::monitor::Monitor;
 use quorate_spec::{
-    AddedOutgoing, AnyInput, Effects, EntryId, Envelope, Index, Input, Instant, Kind, Limit,
-    Message, Moment, Node, Outgoing, Stamp, WriteId,
+    AddedOutgoing, AnyInput, Effects, Instant, Kind, Message, Moment, Node, Outgoing, Stamp,
+    WriteId,
 };
 use quorate_test_seed::chosen_seed_or;
 
@@ -17,7 +17,7 @@ use self::lies::{
     Lies, STRANGER, lie, of_added, of_body, of_install, of_proposal, of_role, of_term, within,
 };
 use crate::common::dice::Dice;
-use crate::common::script::{Move, Start, Turn, some_added_input};
+use crate::common::script::{Move, Start, Turn, helpful_move, some_added_input};
 use crate::common::*;
 
 /// Each of these covers the falsifications whose names begin so.
@@ -196,34 +196,6 @@ impl Step {
             |proposed| changed(&|it| it.effects.proposed = proposed),
         ));
         lies
-    }
-}
-
-/// The moves that let a server lead, commit and change its voters. Random moves rarely get that far.
-fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
-    let from = n(2 + dice.below(4));
-    let term = node.current_term();
-    let peer = node.leadership().and_then(|it| it.peers.get(&from));
-    let next_index = peer.map_or(Index::ZERO, |peer| peer.next_index);
-    let answer = |body| {
-        let stamp =
-            Stamp { round: node.leadership().map_or(0, |it| it.round), sent: Some(Instant(now)) };
-        let message = Message { term, stamp, body };
-        Move::Input(Input::Receive(Envelope { from, to: n(1), message }))
-    };
-
-    match (dice.below(8), node.campaign()) {
-        (0 | 1, _) => Move::Input(Input::Persisted(node.last_write())),
-        (2 | 3, _) => Move::Poll(from, Limit { entries: 9 }),
-        (4, Some(_)) => answer(vote(true)),
-        (_, Some(campaign)) => answer(pre_vote_reply(term.0, campaign.round.0, true)),
-        (4, None) if dice.one_in(2) => {
-            Move::Input(Input::SnapshotTaken { index: node.commit_index() })
-        }
-        (4, None) => Move::Input(ask_for(dice.pick(&[&[1, 2][..], &[2, 3], &[1, 2, 3, 4]]), &[])),
-        (5, None) if node.is_leader() => answer(conflict(next_index.previous().0, EntryId::ZERO)),
-        (_, None) if node.is_leader() => answer(accepted(node.log().last().index.0)),
-        (_, None) => Move::Input(Input::Campaign),
     }
 }
 
