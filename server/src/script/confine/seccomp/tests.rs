@@ -50,7 +50,7 @@ fn without_the_filter_none_of_these_attempts_is_denied() {
     }
 }
 
-/// Rust cannot call `mmap` without `unsafe`, so Python does.
+/// `mmap` needs `unsafe`, which this workspace forbids. So Python makes the calls.
 #[test]
 fn under_the_filter_new_memory_is_neither_a_program_nor_a_file() {
     let standard_output = 1;
