@@ -176,6 +176,7 @@ fn the_exports_of_each_release_open_with_all_their_steps() {
         ("05d37ed0/export", "ElectionSafety"),
         ("0f7f4627/export", "ElectionSafety"),
         ("5ab64496/export", "ElectionSafety"),
+        ("0eefb864/export", "ElectionSafety"),
     ] {
         let export: Value = read(&format!("{run}.json")).parse().unwrap();
         let steps = export["path"].as_array().unwrap().len() - 1;

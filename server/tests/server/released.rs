@@ -26,6 +26,7 @@ const RELEASE_11: &str = "975fdf76";
 const RELEASE_12: &str = "05d37ed0";
 const RELEASE_13: &str = "0f7f4627";
 const RELEASE_14: &str = "5ab64496";
+const RELEASE_15: &str = "0eefb864";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -117,6 +118,11 @@ fn the_directory_of_release_14_opens_whole() {
     opens_with_its_old_copy(RELEASE_14);
 }
 
+#[test]
+fn the_directory_of_release_15_opens_whole() {
+    opens_with_its_old_copy(RELEASE_15);
+}
+
 fn opens_with_its_old_copy(release: &str) {
     let mut cluster = opened_whole(release);
     assert_eq!(cluster.status(1)["level"], 3);
@@ -165,7 +171,7 @@ fn opened_whole(release: &str) -> Cluster {
 fn a_backup_of_each_format_opens_whole() {
     [
         RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7, RELEASE_8, RELEASE_9, RELEASE_10,
-        RELEASE_11, RELEASE_12, RELEASE_13, RELEASE_14,
+        RELEASE_11, RELEASE_12, RELEASE_13, RELEASE_14, RELEASE_15,
     ]
     .into_iter()
     .for_each(backups_open_whole);
@@ -246,7 +252,7 @@ fn write_keys(cluster: &Cluster, folder: &Path) {
     write(&["SCRIPT LOAD return(2)", "PUBLISH news a", "EVAL redis.call('PUBLISH','news','b') 0"]);
     write(&[&format!("EVAL redis.call('SET','lock','me','EX',{}) 0", 200 * YEAR_SECONDS)]);
     // This script reads the clock, and is so slow that it becomes late.
-    write(&["EVAL redis.call('TIME')for\t_=1,3e7\tdo\tend;redis.call('INCR','late') 0"]);
+    write(&["EVAL redis.call('TIME')for\t_=1,1e8\tdo\tend;redis.call('INCR','late') 0"]);
     assert_eq!(cluster.metric(1, "quorate_script_retries_total"), Some(2.0), "lengthen the loop");
     let bytes = cluster.metric(1, "quorate_data_bytes");
     write(&["SET swept 1 PX 1"]);
