@@ -1,5 +1,5 @@
 //! `explore --trace` explains the file of a node that `--verify` has stopped. Real nodes with planted
-//! bugs wrote the files in `fixtures/violations`.
+//! bugs wrote the files in `fixtures/violations`. The monitor of release 14 wrote the one of that name.
 
 #![allow(missing_docs)]
 
@@ -7,6 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate_model::explorer::{ViolationStory, meaning};
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
 
 use crate::common::{quorate_model, refusal};
 
@@ -69,12 +71,89 @@ fn a_file_of_another_version_or_a_part_of_a_file_is_refused() {
     assert_eq!(explained(&file, &[]), explained(&fixture("double-vote.trace"), &[]));
 }
 
+/// One bit of a reply's term had flipped. Release 14 did not compare that term with its sender yet.
+#[test]
+fn a_file_of_release_14_is_explained_although_another_guard_rejects_its_step_now() {
+    let text = explained(&fixture("release-14-append.trace"), &[]);
+    for part in [
+        "has stopped, because the step breaks MessageTermPersisted, Refines (guard `confirms`).",
+        "this program finds that the step breaks MessageTermPersisted, Refines (guard `the sender's term`).",
+        "from another release, or it is damaged",
+        "a correct step write term 1",
+    ] {
+        assert!(text.contains(part), "{part} is missing: {text}");
+    }
+}
+
+/// The export of `double-vote.trace` with this change, in a file of its own.
+fn edited_export(change: impl FnOnce(&mut Value)) -> NamedTempFile {
+    let text = fs::read_to_string(fixture("double-vote.trace")).unwrap();
+    let story = ViolationStory::of_file(&text).unwrap().unwrap();
+    let mut step = serde_json::to_value(story.step).unwrap();
+    change(&mut step);
+
+    let file = NamedTempFile::new().unwrap();
+    fs::write(&file, step.to_string()).unwrap();
+    file
+}
+
+#[test]
+fn two_findings_are_shown_only_if_they_differ() {
+    let same = explained(edited_export(|_| {}).path(), &[]);
+    assert!(!same.contains("this program finds") && !same.contains("damaged"), "{same}");
+
+    let file = edited_export(|step| step["found"] = "the node's rule \u{1b}[2J\nis broken".into());
+    let text = explained(file.path(), &[]);
+    for part in [
+        r"has stopped, because the node's rule \u{1b}[2J\nis broken.",
+        "this program finds that the step breaks VoteOncePerTerm, VoteStable, Refines",
+        "from another release, or it is damaged",
+    ] {
+        assert!(text.contains(part), "{part} is missing: {text}");
+    }
+
+    let explanation = |text: &str| text.split_once("What the step breaks").unwrap().1.to_owned();
+    assert_eq!(explanation(&text), explanation(&same));
+}
+
+#[test]
+fn a_step_that_breaks_nothing_or_is_implausible_is_refused() {
+    let refused =
+        |file: NamedTempFile| refusal(&["explore", "--trace", file.path().to_str().unwrap()]);
+
+    let harmless = edited_export(|step| {
+        let after = &step["monitor"]["node"];
+        step["observed"] = json!({ "Poll": { "now": 0, "after": after, "request": null } });
+    });
+    assert!(refused(harmless).contains("breaks no claim"));
+
+    let implausible = edited_export(|step| step["monitor"]["node"]["commit_index"] = 9_999.into());
+    assert!(refused(implausible).contains("copy it from the node again"));
+
+    // The checks would visit each of these entries.
+    let endless = edited_export(|step| {
+        let mut observed = step["observed"]["Step"].take();
+        let mut envelope = observed["input"]["Receive"].take();
+        let entries = json!({ "runs": [{ "term": 1, "last": 1_u64 << 60 }], "configurations": [] });
+        let request =
+            json!({ "prev": { "term": 0, "index": 0 }, "entries": entries, "leader_commit": 0 });
+
+        envelope["message"]["body"] = json!({ "AppendEntries": request });
+        observed["input"] = json!({ "Added": { "ReceiveWithoutSnapshot": envelope } });
+        observed["added"] = json!([]);
+        step["observed"] = json!({ "AnyStep": observed });
+    });
+    assert!(refused(endless).contains("copy it from the node again"));
+}
+
 #[test]
 fn no_wrong_digit_makes_the_explanation_panic() {
     let mut refused = 0;
-    for name in ["double-vote.trace", "long-lease.trace"] {
+    for name in ["double-vote.trace", "long-lease.trace", "release-14-append.trace"] {
         let text = fs::read_to_string(fixture(name)).unwrap();
-        for (at, digit) in (0..text.len()).flat_map(|at| ["0", "7", "f"].map(|it| (at, it))) {
+        for (at, digit) in
+            (0..text.len()).flat_map(|at| ["0", "1", "2", "7", "8", "f"].map(|it| (at, it)))
+        {
             let mut damaged = text.clone();
             damaged.replace_range(at..=at, digit);
             refused += usize::from(matches!(ViolationStory::of_file(&damaged), Some(Err(_))));

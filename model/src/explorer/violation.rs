@@ -4,11 +4,12 @@
 //! the page draws whole clusters entry by entry, and the file has one node with a log of any length.
 
 use quorate_proof::theory::PAGE;
-use quorate_spec::monitor::{BrokenStep, Observation};
+use quorate_spec::durable::SnapshotWrite;
+use quorate_spec::monitor::{BrokenStep, Observation, StepFinding};
 use quorate_spec::property::step::commit_bound;
 use quorate_spec::{
-    AddedOutgoing, AnyInput, Body, Effects, Envelope, Input, Instant, Limit, Moment, Node,
-    Outgoing, Protocol, Sound,
+    AddedOutgoing, Body, Effects, Envelope, Input, Instant, Limit, Moment, Node, Outgoing,
+    Protocol, Sound,
 };
 use quorate_testbed::server::narrate::{self, configuration, message};
 
@@ -26,7 +27,7 @@ pub enum ViolationFileError {
     /// The file is not as the node wrote it.
     #[error("it is incomplete or was changed: copy it from the node again")]
     Damaged,
-    /// This program's checks find something else than the node's.
+    /// This program's checks find no fault in the step.
     #[error(
         "the node found that {0}, but this program finds that {1}: copy the file again, or use the \
          quorate-model of the node's version"
@@ -39,7 +40,7 @@ pub enum ViolationFileError {
 pub struct ViolationStory {
     /// The failed step, as read from the file.
     pub step: BrokenStep,
-    /// What happened, in two sentences.
+    /// What the node has found, and what this program finds if that differs.
     pub summary: String,
     /// The last inputs and the failed one, each with its time relative to the failed one.
     pub inputs: Vec<[String; 2]>,
@@ -84,18 +85,22 @@ fn read(text: &str) -> Result<BrokenStep, ViolationFileError> {
     }
 }
 
-/// The step, if this program finds the same fault in it as the node.
+/// The step, if this program finds any fault in it. The monitor of another release may have found another fault.
 fn checked(step: BrokenStep) -> Result<BrokenStep, ViolationFileError> {
     if !is_plausible(&step) {
         return Err(ViolationFileError::Damaged);
     }
 
-    let theirs = step.to_string();
-    let ours = step.finding().to_string();
-    if theirs != ours || step.finding().claims.is_empty() {
-        return Err(ViolationFileError::Disagrees(theirs.escape_debug().to_string(), ours));
+    let finding = step.finding();
+    if finding.claims.is_empty() {
+        return Err(ViolationFileError::Disagrees(saved_finding(&step), finding.to_string()));
     }
     Ok(step)
+}
+
+/// The node's own finding. The file may have any text there, so this escapes control characters.
+fn saved_finding(step: &BrokenStep) -> String {
+    step.to_string().escape_debug().to_string().replace("\\'", "'")
 }
 
 /// Whether the step can be checked and taken again. The node had checked the state before it.
@@ -108,15 +113,17 @@ fn is_plausible(step: &BrokenStep) -> bool {
     };
     let are_short = |sent: &[Outgoing]| sent.iter().all(|it| is_short(&it.message.body));
 
+    let has_short_input = |input: &Input| match input {
+        Input::Receive(envelope) => is_short(&envelope.message.body),
+        _ => true,
+    };
+
     let has_short_messages = match step.observed() {
-        Observation::Step { input: Input::Receive(it), .. } if !is_short(&it.message.body) => false,
-        Observation::AnyStep { input: AnyInput::Base(Input::Receive(it)), .. }
-            if !is_short(&it.message.body) =>
-        {
-            false
+        Observation::Step { input, effects, .. } => {
+            has_short_input(input) && are_short(&effects.send)
         }
-        Observation::Step { effects, .. } | Observation::AnyStep { effects, .. } => {
-            are_short(&effects.send)
+        Observation::AnyStep { input, effects, .. } => {
+            has_short_input(&input.base()) && are_short(&effects.send)
         }
         Observation::Poll { request, .. } => are_short(request.as_slice()),
         _ => return true,
@@ -202,16 +209,7 @@ fn explain(step: BrokenStep) -> ViolationStory {
     let Replay { now, input, taken, correct } = replay(&step);
 
     let finding = step.finding();
-    let params = step.params();
-    let id = step.before().id();
-    let lease = params
-        .lease
-        .map_or("no lease".to_owned(), |it| format!("a lease of {}", millis(it.duration.0)));
-    let summary = format!(
-        "Node n{id} has stopped, because {finding}. Nothing of that step has left the node. It ran with an \
-         election timeout of {} and {lease}.",
-        millis(params.election_timeout.0),
-    );
+    let summary = summary(&step, finding);
 
     let earlier = step.recent().map(|(at, input)| [relative(*at, now), narrate::input(input)]);
     let inputs = earlier.chain([["this step".to_owned(), input]]).collect();
@@ -229,6 +227,29 @@ fn explain(step: BrokenStep) -> ViolationStory {
     ViolationStory { step, summary, inputs, states, effects, broken, in_proof }
 }
 
+fn summary(step: &BrokenStep, finding: StepFinding) -> String {
+    let id = step.before().id();
+    let saved = saved_finding(step);
+    let params = step.params();
+    let timeout = millis(params.election_timeout.0);
+    let lease = params
+        .lease
+        .map_or("no lease".to_owned(), |it| format!("a lease of {}", millis(it.duration.0)));
+
+    let summary = format!(
+        "Node n{id} has stopped, because {saved}. Nothing of that step has left the node. It ran with an \
+         election timeout of {timeout} and {lease}."
+    );
+    if saved == finding.to_string() {
+        return summary;
+    }
+
+    format!(
+        "{summary} But this program finds that {finding}. So the file is from another release, or it is \
+         damaged. The text below explains this program's finding."
+    )
+}
+
 fn state_table(before: &Node, after: &Node, correct: &Node, now: Instant) -> Vec<[String; 4]> {
     let [before, after, correct] = [before, after, correct].map(|node| fields(node, now));
 
@@ -239,7 +260,7 @@ fn state_table(before: &Node, after: &Node, correct: &Node, now: Instant) -> Vec
     rows
 }
 
-fn fields(node: &Node, now: Instant) -> [(&'static str, String); 9] {
+fn fields(node: &Node, now: Instant) -> [(&'static str, String); 11] {
     let log = node.log();
     let none = || "-".to_owned();
     let peers = node.leadership().into_iter().flat_map(|leadership| &leadership.peers);
@@ -254,10 +275,21 @@ fn fields(node: &Node, now: Instant) -> [(&'static str, String); 9] {
         ("last entry", format!("{:?}", log.last())),
         ("commit index", node.commit_index().to_string()),
         ("durable index", node.durable_index().to_string()),
+        ("latest write", node.last_write().0.to_string()),
+        ("pending writes", pending_writes(node)),
         ("members", configuration(log.configuration())),
         ("promise ends", promise.map_or_else(none, |until| relative(until, now))),
         ("answered requests", if heard.is_empty() { none() } else { heard.join("\n") }),
     ]
+}
+
+fn pending_writes(node: &Node) -> String {
+    let lines = node.unwritten().iter().map(|write| {
+        let content = if write.hard_state { ", with the term" } else { "" };
+        format!("{}{content}", write.id.0)
+    });
+
+    if node.unwritten().is_empty() { "-".to_owned() } else { Vec::from_iter(lines).join("\n") }
 }
 
 fn effects(Outcome { node, effects, added }: &Outcome, now: Instant) -> String {
@@ -269,8 +301,9 @@ fn effects(Outcome { node, effects, added }: &Outcome, now: Instant) -> String {
                 .map_or("no vote".to_owned(), |id| format!("the vote for n{id}"));
             all.push(format!("write term {} and {vote}", hard_state.current_term));
         }
-        if let Some(snapshot) = &write.snapshot {
-            all.push(format!("write a snapshot up to {:?}", snapshot.snapshot().last));
+        if let Some(snapshot) = write.snapshot.as_ref().map(SnapshotWrite::snapshot) {
+            let members = configuration(&snapshot.configuration);
+            all.push(format!("write a snapshot up to {:?}, with {members}", snapshot.last));
         }
         if let Some(log) = &write.log {
             all.push(format!(
