@@ -5,6 +5,7 @@
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Once};
 use std::thread;
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ impl Check {
     /// Returns when a line of progress names this scenario. With one thread, all scenarios
     /// before it have ended by then.
     fn at(scenario: &str, arguments: &str) -> Check {
+        stop_ignoring_sigint();
+
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
         command.arg("--threads=1").args(arguments.split(' '));
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -53,6 +56,15 @@ impl Drop for Check {
     }
 }
 
+/// A script may have started these tests in the background. A child inherits an ignored signal, but no handler.
+fn stop_ignoring_sigint() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let always = Arc::new(true.into());
+        signal_hook::flag::register_conditional_default(SIGINT, always).expect("a known signal");
+    });
+}
+
 fn interrupted_at(scenario: &str, arguments: &str) -> String {
     let check = Check::at(scenario, arguments);
     check.press_ctrl_c();
@@ -83,7 +95,7 @@ fn the_json_is_whole_and_does_not_pass() {
     assert_eq!(report["scenarios"][0]["exhausted"], true);
     assert_eq!(report["walks"][0]["finished"], false);
     assert_eq!(report["scenarios"][1]["exhausted"], false);
-    assert_eq!(report["failures"][1], "Ctrl-C ended `reload` after 0 states.");
+    assert_eq!(report["failures"][1], "Ctrl-C came before `reload` could begin.");
 }
 
 #[test]
@@ -92,6 +104,49 @@ fn a_violation_that_was_already_found_is_reported() {
     let text =
         interrupted_at("five", "five walk3 NoPreVote ElectionSafety --in-flight 16 --steps 20000");
     assert!(text.contains("Failed: NonDisruption is violated in the scenario `walk3`"), "{text}");
+
+    assert!(text.contains("\nCtrl-C ended `five` after "), "{text}");
+    assert!(text.contains("\nSo the search for ElectionSafety is incomplete.\n"), "{text}");
+    assert!(text.lines().last().is_some_and(|line| line.starts_with("Failed: ")), "{text}");
+}
+
+#[test]
+fn a_walk_that_had_only_its_short_beginning_has_all_figures_of_that_beginning() {
+    let text = interrupted_at("five", "five race3 --in-flight 16 --steps 5000 --json");
+    let report: Value = serde_json::from_str(&text).expect(&text);
+    let walk = &report["walks"][0];
+
+    let figure = |name: &str| walk[name].as_u64().expect("a number");
+    assert_eq!(walk["finished"], false);
+    assert!((1..5_000).contains(&figure("steps")), "{walk}");
+    assert!(figure("walks") > 0 && figure("highest_term") > 0, "{walk}");
+}
+
+/// A shell script starts its background jobs so.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_check_goes_on_after_a_sigint_that_its_parent_ignores() {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"trap '' INT; echo >&2; exec "$0" "$@""#]);
+    shell.arg(env!("CARGO_BIN_EXE_quorate-actors")).args(ENDLESS.split(' '));
+    shell.args(["--threads=1", "--time-limit=1"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut check = Check(shell.spawn().expect("the shell starts"));
+
+    // The shell writes a line once it ignores the signal.
+    check.0.stderr.as_mut().expect("a pipe").read_exact(&mut [0]).expect("the shell writes");
+
+    let status = loop {
+        check.press_ctrl_c();
+        thread::sleep(Duration::from_millis(20));
+        if let Some(status) = check.0.try_wait().expect("the program is a child") {
+            break status;
+        }
+    };
+
+    let mut text = String::new();
+    check.0.stdout.as_mut().expect("a pipe").read_to_string(&mut text).expect("text");
+    assert_eq!(status.code(), Some(3), "{text}");
+    assert!(text.contains("The time limit ") && !text.contains("Ctrl-C"), "{text}");
 }
 
 #[test]

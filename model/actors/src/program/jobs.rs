@@ -65,12 +65,22 @@ fn without_short_walks(jobs: &[Job], outcomes: Vec<Outcome>) -> Vec<Outcome> {
 
         let short = short_walks.iter().find(|it| it.scenario.name == job.scenario.name);
         if let Some(short) = short.filter(|_| outcome.is_interrupted) {
-            outcome.add_violations_of(short);
-            outcome.states = outcome.states.max(short.states);
+            add_short_walk(&mut outcome, short);
         }
         kept.push(outcome);
     }
     kept
+}
+
+/// Both take the same steps, so all figures come from the one that got further.
+fn add_short_walk(interrupted: &mut Outcome, short: &Outcome) {
+    interrupted.add_violations_of(short);
+
+    if short.states > interrupted.states {
+        interrupted.states = short.states;
+        interrupted.walks = short.walks;
+        interrupted.highest_term = short.highest_term;
+    }
 }
 
 /// Short walks go first, because they find most bugs within seconds.
@@ -177,7 +187,9 @@ impl Check<'_> {
 
 /// The first steps of this walk. They run without the monitor, so that harm which is near comes first.
 fn short_walk(walk: Scenario) -> Scenario {
-    Scenario { steps: walk.steps.min(SHORT_WALK), is_monitored: false, ..walk }
+    // The last step is left to the full walk. An interrupted check would otherwise report all steps.
+    let steps = walk.steps.saturating_sub(1).clamp(1, SHORT_WALK);
+    Scenario { steps, is_monitored: false, ..walk }
 }
 
 impl Job {

@@ -103,7 +103,7 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
         return writeln!(stdout(), "{json:#}");
     }
 
-    let mut paragraphs = vec![findings(report)];
+    let mut paragraphs = vec![ctrl_c::with_true_cause(findings(report))];
     if request.is_whole_deep_check() && report.run().is_none() {
         paragraphs.push(deep::limits());
     }
