@@ -46,7 +46,8 @@ fn warn_of_nesting(mistake: &str, inner: &Path, outer: &Path) {
         "--data may be {mistake}: it chooses the node in {inner}, but {outer} has the files of a node \
          too. Keep both. Take these steps only if keys are missing. First back up this cluster, stop \
          each node with this warning, and move {inner} out of {outer}. {remedy}. Once the old keys are \
-         back, `quorate restore` can add the backup"
+         back, `quorate restore --overwrite` can add the backup. That replaces each old key that the backup \
+         has too"
     );
 }
 

@@ -377,7 +377,15 @@ fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
         let warning = logged(&cluster, id, TOO_DEEP);
         assert_advises(
             &warning,
-            &["Keep both", "back up", "stop each node", "move", "Use --data", "restore"],
+            &[
+                "Keep both",
+                "back up",
+                "stop each node",
+                "move",
+                "Use --data",
+                "restore --overwrite",
+                "replaces",
+            ],
         );
 
         cluster.kill(id);
