@@ -244,6 +244,11 @@ fn each_feature_occurs_during_joint_consensus_and_only_in_its_family() {
 }
 
 #[test]
+fn two_of_five_servers_campaign_during_joint_consensus() {
+    assert!(occurs_while_joint("change-duel-five-012-to-01234", two_servers_campaign));
+}
+
+#[test]
 fn a_snapshot_carries_a_joint_configuration() {
     assert!(occurs(named("change-snapshot-012-to-01"), |action, _| {
         let Deliver { msg: Msg::Raft { message, .. }, .. } = action else { return false };
@@ -254,8 +259,14 @@ fn a_snapshot_carries_a_joint_configuration() {
 
 #[test]
 fn each_family_has_a_test_of_its_feature() {
-    let tested_below =
-        ["change-plain", "change-twice", "change-elect", "change-elect-five", "change-elect-twice"];
+    let tested_below = [
+        "change-plain",
+        "change-twice",
+        "change-elect",
+        "change-elect-five",
+        "change-elect-twice",
+        "change-duel-five",
+    ];
 
     for (name, _) in families() {
         let is_tested = tested_below.contains(&name) || FEATURES.iter().any(|(it, _)| *it == name);
@@ -326,7 +337,38 @@ fn with_two_campaigns_a_double_vote_elects_two_leaders_in_each_change() {
     }
 }
 
-/// The two leaders of the test above may be elected before the change begins.
+#[test]
+#[ignore = "slow: .ci/long actor-five"]
+fn a_double_vote_elects_two_leaders_in_each_change_among_five_servers() {
+    assert_eq!(family("change-duel-five").len(), 52);
+
+    for scenario in family("change-duel-five") {
+        assert!(breaks(Bug::VotesTwice, "ElectionSafety", *scenario), "{scenario}");
+        println!("{}: two leaders", scenario.name);
+    }
+}
+
+#[test]
+fn a_double_vote_or_a_change_in_one_step_elects_two_leaders_while_three_voters_become_five() {
+    let scenario = named("change-duel-five-012-to-01234");
+
+    for bug in [Bug::VotesTwice, Bug::NoJointConsensus] {
+        assert!(breaks(bug, "ElectionSafety", scenario), "{bug:?}");
+    }
+}
+
+/// README says that each change meets two rivals.
+#[test]
+fn two_families_with_two_campaigns_have_all_110_changes() {
+    let both = || family("change-duel").iter().chain(family("change-duel-five"));
+    let change = |it: &Scenario| (it.voters, it.new_voters, it.new_learners);
+
+    assert_eq!(both().count(), 110);
+    assert!(both().map(change).eq(family("change-plain").iter().map(change)));
+    assert!(both().all(|it| it.max_candidates == Some(2) && it.max_term == Term(2)));
+}
+
+/// The two leaders of the tests above may be elected before the change begins.
 #[test]
 fn a_double_vote_elects_two_leaders_that_both_have_the_joint_configuration() {
     const PROPERTY: &str = "OneJointLeaderPerTerm";
@@ -456,7 +498,8 @@ fn a_row_has_only_the_searches_that_came_to_their_end() {
         text.contains("1 campaign at a time, a family is little evidence about votes"),
         "{text}"
     );
-    assert!(text.contains("leaves out `change-elect-five` and `change-elect-twice`."), "{text}");
+    let large = "`change-elect-five`, `change-elect-twice` and `change-duel-five`";
+    assert!(text.contains(&format!("leaves out {large}.")), "{text}");
 }
 
 #[test]

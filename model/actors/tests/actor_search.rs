@@ -226,6 +226,24 @@ fn a_wrong_step_without_harm_still_fails_and_nothing_holds() {
 }
 
 #[test]
+fn the_command_to_look_further_keeps_the_added_inputs() {
+    // Without a crash, a vote that is not written does no harm.
+    for (name, arguments) in [
+        ("change-copy-01-to-0", "change-copy --no-refines"),
+        ("change-elect-01-to-0", "--no-refines"),
+    ] {
+        let outcome = Search::default().run(&edited(named(name), Bug::ForgetsVote));
+        assert!(search_for_harm(&outcome).is_complete);
+
+        let text = one_line(&outcome);
+        assert!(
+            text.contains(&format!("further: cargo run -p quorate-actors -- {arguments}")),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn a_second_search_that_meets_a_limit_says_how_far_it_went() {
     for name in ["elect", "race3"] {
         let model = edited(named(name), Bug::ForgetsVote);

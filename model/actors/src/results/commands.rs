@@ -3,6 +3,7 @@
 use super::bounds::changed_bounds;
 use super::{DEFAULT_SEED, Outcome, Run};
 use crate::names::is_built_in;
+use crate::scenarios::family_with_added_inputs;
 use crate::{Bug, SCENARIOS, Scenario, WALKS};
 
 pub(super) const PROGRAM: &str = "cargo run -p quorate-actors --";
@@ -56,6 +57,8 @@ pub(super) fn command_for_harm(
     // The harm often lies in another scenario than the first wrong step.
     let mut words = vec![PROGRAM.to_owned()];
     if is_searched || (is_default && is_unchanged) {
+        // The default check delivers no added input.
+        words.extend(family_with_added_inputs(scenario.name).map(str::to_owned));
         words.extend(name_of(bug));
     } else {
         words.push(arguments(scenario, bug, seed));

@@ -71,6 +71,7 @@ const TABLE: &[(&str, Size, Scenario)] = &[
         Large { from: 2, to: 3 },
         Scenario { new_voters: ANY_TWICE, ..BOTH_SEND },
     ),
+    ("change-duel-five", Large { from: 5, to: 5 }, DUEL),
 ];
 
 /// The families whose servers also get the inputs of `added_inputs.rs`.
@@ -132,14 +133,22 @@ pub(crate) fn generated(name: &str) -> Option<&'static Scenario> {
 
 /// The added inputs of the scenario of this name.
 pub(crate) fn added_inputs_of(name: &str) -> AddedInputs {
+    row_of_added_inputs(name).map_or(AddedInputs::NONE, |(_, added)| *added)
+}
+
+/// The family of the scenario of this name, if that family has added inputs.
+pub(crate) fn family_with_added_inputs(name: &str) -> Option<&'static str> {
+    row_of_added_inputs(name).map(|(family, _)| *family)
+}
+
+fn row_of_added_inputs(name: &str) -> Option<&'static (&'static str, AddedInputs)> {
     let is_in = |family: &str| {
         // The numbers of the first voters follow the family's name, and n0 is among them.
         let rest = name.strip_prefix(family);
         rest.is_some_and(|rest| rest.starts_with("-0")) && generated(name).is_some()
     };
 
-    let row = ADDED_INPUTS.iter().find(|(family, _)| is_in(family));
-    row.map_or(AddedInputs::NONE, |(_, added)| *added)
+    ADDED_INPUTS.iter().find(|(family, _)| is_in(family))
 }
 
 fn generate(name: &'static str, size: Size, bounds: Scenario) -> Family {
