@@ -28,6 +28,7 @@ SLOW = [
     "the_readme_explains",
     "no_input_makes_the_monitor_stop",
     "the_monitor_holds_no_more",
+    "a_million_waiting_reads",
 ]
 
 # How a program shows that it has caught a bug, the strongest sign first.

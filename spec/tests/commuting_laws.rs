@@ -8,19 +8,18 @@ use crate::common::script::{Move, SERVERS, Start, Turn};
 use crate::common::*;
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::{
-    AddedInput, Body, Envelope, Index, Input, Instant, Message, NodeId, Outgoing, ReadView, Rename,
-    Stamp, Term, WriteId,
+    Body, Configuration, Envelope, Index, Input, Instant, Message, NodeId, Outgoing, ReadView,
+    Rename, Stamp, Term, WriteId,
 };
 
-/// Shifts the times of an input. Only replies carry times of the receiver's clock.
-fn rebased(input: &Input, now: Instant, to: Instant) -> Input {
-    let mut input = input.clone();
-    if let Input::Receive(envelope) = &mut input
-        && !envelope.message.body.kind().is_request()
+/// Shifts the times of a move. Only replies carry times of the receiver's clock.
+fn rebased(mut chosen: Move, now: Instant, to: Instant) -> Move {
+    if let Some(message) = chosen.message_mut()
+        && !message.body.kind().is_request()
     {
-        envelope.message.rebase(now, to);
+        message.rebase(now, to);
     }
-    input
+    chosen
 }
 
 /// Shifts the times of a view. A lease that has ended becomes none.
@@ -53,10 +52,7 @@ fn assert_shift_commutes(
     let horizon = |s: &Server| s.protocol.horizon(&s.node, Instant(s.now)).0 - s.now;
     assert_eq!(horizon(&moved), horizon(server));
 
-    let moved_move = match &chosen {
-        Move::Input(input) => Move::Input(rebased(input, now, to)),
-        Move::Wait(_) | Move::Poll(..) => chosen.clone(),
-    };
+    let moved_move = rebased(chosen.clone(), now, to);
     let mut moved_outcome = play(&mut moved, (moved_move, draw));
     let mut outcome = play(server, (chosen.clone(), draw));
     if let Some(request) = &mut outcome.request {
@@ -98,7 +94,7 @@ fn prop_a_step_commutes_with_shifting_the_clock() {
         let to = Instant(400 * E + u64::from(to) * 4);
 
         for turn in script {
-            let chosen = turn.resolve_with_help(IS_HELPED, &server);
+            let chosen = turn.resolve_any(IS_HELPED, &server);
             assert_shift_commutes(&mut server, &mut seen, chosen, to);
         }
     }
@@ -151,20 +147,21 @@ fn prop_a_step_commutes_with_renumbering_the_writes() {
     fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
-            let (chosen, draw) = turn.resolve_with_help(IS_HELPED, &server);
+            let (chosen, draw) = turn.resolve_any(IS_HELPED, &server);
             let mut moved = server.clone();
             let by = moved.node.renumber_writes();
             let less = |id: WriteId| WriteId(id.0.saturating_sub(by));
             let moved_move = match &chosen {
                 Move::Input(Input::Persisted(id)) => Move::Input(Input::Persisted(less(*id))),
-                Move::Input(_) | Move::Wait(_) | Move::Poll(..) => chosen.clone(),
+                Move::Input(_) | Move::Added(_) | Move::Wait(_) | Move::Poll(..) => chosen.clone(),
             };
             let moved_outcome = play(&mut moved, (moved_move, draw));
             let mut outcome = play(&mut server, (chosen, draw));
-            let Outcome { effects, request } = &mut outcome;
+            let Outcome { effects, request, added } = &mut outcome;
             effects.persist.iter_mut().for_each(|persist| persist.id = less(persist.id));
             let outgoing = effects.send.iter_mut().chain(request);
             outgoing.for_each(|outgoing| outgoing.needs = less(outgoing.needs));
+            added.iter_mut().for_each(|outgoing| outgoing.needs = less(outgoing.needs));
             assert_eq!(moved_outcome, outcome);
             let mut node = server.node.clone();
             assert_eq!(node.renumber_writes(), by + moved.node.renumber_writes());
@@ -194,10 +191,10 @@ impl RoundTwins {
         let term = self.real.term();
 
         let mut lowered_move = chosen.clone();
-        if let Move::Input(Input::Receive(envelope)) = &mut lowered_move
-            && matches!(envelope.message.body, Body::AppendEntriesReply(_))
+        if let Some(message) = lowered_move.message_mut()
+            && matches!(message.body, Body::AppendEntriesReply(_))
         {
-            self.lower(&mut envelope.message.stamp.round);
+            self.lower(&mut message.stamp.round);
         }
 
         let mut outcome = play(&mut self.real, (chosen, draw));
@@ -257,7 +254,7 @@ fn prop_a_step_commutes_with_renumbering_read_rounds() {
     fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>) {
         let mut twins = RoundTwins::of(start.server());
         for turn in script {
-            twins.play(turn.resolve_with_help(IS_HELPED, &twins.real));
+            twins.play(turn.resolve_any(IS_HELPED, &twins.real));
         }
     }
     check(5_000, law::<false> as fn(Start, Vec<Turn>));
@@ -359,6 +356,7 @@ fn renamed_move(mut chosen: Move, new_name: NewName<'_>) -> Move {
     match &mut chosen {
         Move::Input(Input::Receive(envelope)) => envelope.rename(new_name),
         Move::Input(Input::ChangeMembers(target)) => target.rename(new_name),
+        Move::Added(input) => input.rename(new_name),
         Move::Poll(peer, _)
         | Move::Input(Input::SnapshotFailed { peer, .. } | Input::TransferLeadership(peer)) => {
             peer.rename(new_name);
@@ -369,10 +367,11 @@ fn renamed_move(mut chosen: Move, new_name: NewName<'_>) -> Move {
 }
 
 fn renamed_outcome(mut outcome: Outcome, new_name: NewName<'_>) -> Outcome {
-    let Outcome { effects, request } = &mut outcome;
+    let Outcome { effects, request, added } = &mut outcome;
     effects.persist.iter_mut().for_each(|persist| persist.write.rename(new_name));
     effects.install.iter_mut().for_each(|snapshot| snapshot.rename(new_name));
     effects.publish.iter_mut().for_each(|view| view.leader.rename(new_name));
+    added.iter_mut().for_each(|outgoing| outgoing.envelope.rename(new_name));
 
     for Outgoing { to, message, .. } in effects.send.iter_mut().chain(request) {
         to.rename(new_name);
@@ -381,18 +380,11 @@ fn renamed_outcome(mut outcome: Outcome, new_name: NewName<'_>) -> Outcome {
     outcome
 }
 
-/// Clears the reasons for refusals, and sorts the messages whose order depends on names.
+/// Clears the reasons for refusals. Messages to different receivers have no order, so this sorts them by
+/// receiver. The messages to one receiver keep their order.
 fn comparable(mut outcome: Outcome) -> Outcome {
     outcome.effects.refused.clear();
-
-    // Only the messages to removed servers have no order. No other AppendEntries is a reply.
-    let is_dismissal =
-        |outgoing: &Outgoing| matches!(outgoing.message.body, Body::AppendEntries { .. });
-    let sent = std::mem::take(&mut outcome.effects.send);
-    let (mut dismissals, replies): (Vec<_>, Vec<_>) = sent.into_iter().partition(is_dismissal);
-    dismissals.sort_by_key(|outgoing| outgoing.to);
-
-    outcome.effects.send = [replies, dismissals].concat();
+    outcome.effects.send.sort_by_key(|outgoing| outgoing.to);
     outcome
 }
 
@@ -407,22 +399,6 @@ fn assert_move_commutes(server: &mut Server, (chosen, draw): (Move, u64), new_na
     assert_eq!(comparable(outcome), comparable(twin_outcome));
 }
 
-fn assert_added_input_commutes(mut server: Server, input: AddedInput, new_name: NewName<'_>) {
-    let mut twin = renamed_server(&server, new_name);
-    let mut twin_input = input.clone();
-    twin_input.rename(new_name);
-    let (twin_effects, twin_sent) = twin.step_added(twin_input);
-    let twin_outcome = Outcome { effects: twin_effects, request: None };
-
-    let (effects, mut sent) = server.step_added(input);
-    let outcome = renamed_outcome(Outcome { effects, request: None }, new_name);
-    sent.iter_mut().for_each(|outgoing| outgoing.envelope.rename(new_name));
-
-    assert_eq!(renamed_server(&server, new_name).node, twin.node);
-    assert_eq!(comparable(outcome), comparable(twin_outcome));
-    assert_eq!(sent, twin_sent);
-}
-
 /// The law of `Rename`: the rules only ask whether two ids are equal.
 #[test]
 fn prop_a_step_commutes_with_renaming_the_servers() {
@@ -431,13 +407,24 @@ fn prop_a_step_commutes_with_renaming_the_servers() {
         let mut server = start.server();
 
         for turn in script {
-            let added_input = turn.added_input(&server.node);
-            assert_added_input_commutes(server.clone(), added_input, &new_name);
-
-            let chosen = turn.resolve_with_help(IS_HELPED, &server);
+            let chosen = turn.resolve_any(IS_HELPED, &server);
             assert_move_commutes(&mut server, chosen, &new_name);
         }
     }
     check(2_000, law::<false> as fn(Start, Vec<Turn>, Names));
     check(1_000, law::<true> as fn(Start, Vec<Turn>, Names));
+}
+
+#[test]
+fn a_learner_asks_the_same_members_whatever_the_order_of_their_names() {
+    let configuration = Configuration { learners: voters(&[1]).voters, ..voters(&[2, 3]) };
+    let mut learner = Setup { configuration, ..Setup::default() }.start();
+    learner.now = learner.node.election_deadline().0;
+
+    let inquiries = learner.clone().step(Input::Tick).send;
+    assert!(inquiries.iter().all(|sent| sent.message.body.is_inquiry()), "{inquiries:?}");
+    assert_eq!(Vec::from_iter(inquiries.iter().map(|sent| sent.to)), [n(2), n(3)]);
+
+    let reversed = |id: NodeId| NodeId(9 - id.0);
+    assert_move_commutes(&mut learner, (Move::Input(Input::Tick), 0), &reversed);
 }

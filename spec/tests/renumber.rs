@@ -6,8 +6,8 @@ use crate::common::play::{Outcome, play};
 use crate::common::script::{Move, Start, Turn};
 use crate::common::*;
 use quorate_spec::{
-    Body, Configuration, Effects, Entries, EntryId, Fatal, Index, Input, Limit, Log, Node, Numbers,
-    Outgoing, Renumber, Term,
+    AddedInput, AddedOutgoing, Body, Configuration, Effects, Entries, EntryId, Fatal, Index, Input,
+    Limit, Log, Node, Numbers, Outgoing, Renumber, Term,
 };
 
 /// There are many, so that the law fails for a rule such as `index < 100`. Together with a script's own
@@ -35,7 +35,8 @@ fn counts_from_nothing(node: &Node, chosen: &Move) -> bool {
     // A read may depend on the index of the term's first entry, which the added entries raise.
     let reads = match chosen {
         Move::Input(Input::Read(_)) => true,
-        Move::Input(Input::Receive(envelope)) => {
+        Move::Input(Input::Receive(envelope))
+        | Move::Added(AddedInput::ReceiveWithoutSnapshot(envelope)) => {
             matches!(envelope.message.body, Body::ReadIndex { .. })
         }
         _ => false,
@@ -55,6 +56,10 @@ fn moved(chosen: &Move) -> Move {
         }
         Move::Input(Input::SnapshotFailed { peer, index }) => {
             Move::Input(Input::SnapshotFailed { peer, index: (LATER.index)(index) })
+        }
+        Move::Added(mut input) => {
+            input.renumber(LATER);
+            Move::Added(input)
         }
         other => other,
     }
@@ -105,11 +110,11 @@ fn move_notices_behind_the_added_entries(effects: &mut Effects) {
     }
 }
 
-/// Plays one move. A request counts as one of its effects.
-fn effects_of(server: &mut Server, chosen: (Move, u64)) -> Effects {
-    let Outcome { mut effects, request } = play(server, chosen);
+/// Plays one move. A request counts as one of its effects. Also returns the added messages.
+fn effects_of(server: &mut Server, chosen: (Move, u64)) -> (Effects, Vec<AddedOutgoing>) {
+    let Outcome { mut effects, request, added } = play(server, chosen);
     effects.send.extend(request);
-    effects
+    (effects, added)
 }
 
 /// Plays the move at this server and at a renumbered copy, and compares the results. Returns the
@@ -119,12 +124,14 @@ fn assert_commutes(server: &mut Server, (chosen, draw): (Move, u64)) -> Effects 
     later.node.renumber(LATER);
     let is_comparable = !counts_from_nothing(&server.node, &chosen);
 
-    let mut effects = effects_of(server, (chosen.clone(), draw));
-    let mut later_effects = effects_of(&mut later, (moved(&chosen), draw));
+    let (mut effects, mut added) = effects_of(server, (chosen.clone(), draw));
+    let (mut later_effects, later_added) = effects_of(&mut later, (moved(&chosen), draw));
 
     renumber_effects(&mut effects);
+    added.iter_mut().for_each(|outgoing| outgoing.envelope.renumber(LATER));
+
     // Only a step sends notices. A poll's request begins where the peer's log is thought to end.
-    if matches!(chosen, Move::Input(_)) {
+    if matches!(chosen, Move::Input(_) | Move::Added(_)) {
         move_notices_behind_the_added_entries(&mut effects);
     }
 
@@ -135,6 +142,7 @@ fn assert_commutes(server: &mut Server, (chosen, draw): (Move, u64)) -> Effects 
         let mut node = server.node.clone();
         node.renumber(LATER);
         assert_eq!((&node, &effects), (&later.node, &later_effects), "{chosen:?}");
+        assert_eq!(added, later_added, "{chosen:?}");
     }
     effects
 }
@@ -144,7 +152,7 @@ fn prop_a_step_commutes_with_renumbering_terms_and_indices() {
     fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>) {
         let mut server = start.server();
         for turn in script {
-            let chosen = turn.resolve_with_help(IS_HELPED, &server);
+            let chosen = turn.resolve_any(IS_HELPED, &server);
             assert_commutes(&mut server, chosen);
         }
     }

@@ -116,11 +116,11 @@ fn the_random_inputs_reach_every_role_and_every_refusal() {
     let mut changes: BTreeSet<Transition> = BTreeSet::new();
     let (mut commits, mut served, mut failed, mut asked) = (0, 0, 0, 0);
     let (mut leased, mut handed_over) = (0, 0);
-    for _ in 0..6_000 {
+    for _ in 0..8_250 {
         let mut server = Start::arbitrary(&mut g).server();
         for turn in Vec::<Turn>::arbitrary(&mut g) {
             let chosen = turn.resolve(&server.node);
-            let Outcome { effects, request } = play(&mut server, chosen);
+            let Outcome { effects, request, .. } = play(&mut server, chosen);
             served += effects.reads.iter().filter(|read| read.outcome.is_ok()).count();
             failed += effects.reads.iter().filter(|read| read.outcome.is_err()).count();
             leased += usize::from(effects.publish.is_some_and(|view| view.lease_until.is_some()));
@@ -154,6 +154,7 @@ fn the_random_inputs_reach_every_role_and_every_refusal() {
             "LastVoter",
             "LogNotUpToDate",
             "Malformed",
+            "MembersUnknown",
             "NoCommitInTerm",
             "NoVoters",
             "NotAPeer",

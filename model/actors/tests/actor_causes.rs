@@ -58,6 +58,7 @@ break_rules! {
     truncates_configuration(at: Index, keep: Index) -> bool = false;
     follower_commit(commit: Index, leader: Index, checked: Index) -> Index = commit.max(checked);
     acknowledged_at_once(checked: Index, durable: Index) -> Index = checked;
+    report_covers(reported: WriteId, write: WriteId) -> bool = false;
     own_match(durable: Index, last: Index) -> Index = last;
     match_after(before: Index, acknowledged: Index) -> Index = before.max(acknowledged.next());
     may_commit(entry: Option<Term>, current: Term) -> Permit = Ok(());
@@ -266,6 +267,17 @@ fn a_write_names_what_it_makes_durable_and_a_crash_the_vote_that_it_loses() {
     run.take("n0 sends to n2");
     assert_says(&run.take("n2 receives"), &["RequestVote t1 (last 0@t0)", "votes for n0 in t1"]);
     assert_says(&run.take("n2 crashes"), &["n2 loses term 1 and its vote for n0"]);
+}
+
+#[test]
+fn a_step_that_keeps_a_reported_write_shows_the_list_of_pending_writes() {
+    let mut run = Run::start("race3", "report_covers");
+    run.take("n0 campaigns");
+    run.exchange("n0", "n1");
+
+    let facts = "The number of the latest write was 1, and is now 1. n0 lists write 1 (with the term) as pending.";
+    let step = run.step_with(facts);
+    assert_says(&run.lines[step - 1], &[sentence("the pending writes")]);
 }
 
 #[test]

@@ -63,10 +63,10 @@ The *widest bounds* below come from different searches. For example, one search 
 The searches also have further limits: see [the scenarios](model/actors/README.md#the-scenarios) and [the words of the slices](#assumptions).
 
 The figures below leave out the actor model's [families](model/actors/README.md#every-change-of-voters-within-bounds), which pass too. A *family* searches each change of voters in a small cluster, within the bounds on that page.
-Each change among three or four servers meets an election with two rival candidates. A test plants a double vote in each of these searches, and must find two leaders.
+Each change among three to five servers meets an election with two rival candidates. A test plants a double vote in each of these searches, and must find two leaders.
 These leaders may be elected before the change begins. In three scenarios, a further test demands that both have the joint configuration.
 Among three servers, separate families add a crash, a lease or a handover to that election.
-Among five servers, `every-change` has no election, and is evidence mainly for quorum intersection. A large family adds one campaign at a time, which is little evidence about votes.
+Among five servers, that election is in the large family `change-duel-five`, which `every-change` leaves out.
 "
     );
 

@@ -59,7 +59,7 @@ pub(crate) const NOT_CLAIMED: &str = "
   damage. The manual says [what to do after a lost disk](docs/operate/recover.md#a-node-has-lost-its-disk).
 - **That pre-vote stops removed servers.** The promise not to vote protects the leader from them. A removed server that
   cannot hear of its removal campaigns forever.
-- **Founding a cluster from data, and the repair of a lost snapshot.** Neither the proof nor a slice covers them. The one-server checks and the model of snapshots cover the repair.
+- **Founding a cluster from data, and the repair of a lost snapshot.** Neither the proof nor a slice covers them. The one-server checks, the model of snapshots, and the actor model's family `change-damage` cover the repair.
 - **Your state machine.** It must give the same result on every node, and its snapshot must match its state.
 ";
 

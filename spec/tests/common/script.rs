@@ -1,6 +1,7 @@
 //! Random scripts for one server: likely inputs, impossible ones, and everything in between.
 
 use quickcheck::{Arbitrary, Gen};
+use quorate_spec::role::Pace;
 use quorate_spec::{
     AddedBody, AddedEnvelope, AddedInput, AppendOutcome, Body, Configuration, Duration, Entries,
     EntryId, Envelope, Index, Input, Instant, Kind, Limit, Message, Node, NodeId, Params, RoleName,
@@ -41,6 +42,10 @@ impl Start {
             joint(&[1], &[2]),
             Configuration { learners: voters(&[4]).voters, ..voters(&[1, 2]) },
             voters(&[2, 3]),
+            Configuration { learners: voters(&[1]).voters, ..voters(&[2, 3]) },
+            Configuration { learners: voters(&[1, 5]).voters, ..joint(&[2, 3], &[3, 4]) },
+            // A new server knows no members.
+            Configuration::default(),
         ]);
         let params = dice.pick(&[
             params(),
@@ -110,6 +115,20 @@ pub(crate) enum Move {
     Wait(u64),
     Poll(NodeId, Limit),
     Input(Input),
+    Added(AddedInput),
+}
+
+impl Move {
+    /// The message that this move delivers, unless that is an added message.
+    pub(crate) fn message_mut(&mut self) -> Option<&mut Message> {
+        match self {
+            Move::Input(Input::Receive(envelope))
+            | Move::Added(AddedInput::ReceiveWithoutSnapshot(envelope)) => {
+                Some(&mut envelope.message)
+            }
+            Move::Wait(_) | Move::Poll(..) | Move::Input(_) | Move::Added(_) => None,
+        }
+    }
 }
 
 impl Turn {
@@ -142,29 +161,29 @@ impl Turn {
         (chosen, draw)
     }
 
-    /// With `is_helped`, two of three moves are [helpful](helpful_move).
-    pub(crate) fn resolve_with_help(&self, is_helped: bool, server: &Server) -> (Move, u64) {
-        let mut dice = self.0.clone();
+    /// One of six moves is an added input. With `is_helped`, two of three others are [helpful](helpful_move).
+    pub(crate) fn resolve_any(&self, is_helped: bool, server: &Server) -> (Move, u64) {
+        // `resolve` begins with the same dice, so its first choice must not follow from these.
+        let mut dice = Dice(self.0.clone().next());
         let draw = dice.next();
 
+        if dice.one_in(6) {
+            return (Move::Added(some_added_input(&mut dice, &server.node)), draw);
+        }
         if !is_helped || dice.one_in(3) {
             return self.resolve(&server.node);
         }
         (helpful_move(&mut dice, &server.node, server.now), draw)
     }
-
-    /// An added input for a server in this state.
-    pub(crate) fn added_input(&self, node: &Node) -> AddedInput {
-        some_added_input(&mut self.0.clone(), node)
-    }
 }
 
 /// The moves that let a server lead, commit, send snapshots and change its voters. Random moves rarely get that far.
-pub(crate) fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
+fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
     let from = n(2 + dice.below(4));
     let term = node.current_term();
     let peer = node.leadership().and_then(|it| it.peers.get(&from));
     let next_index = peer.map_or(Index::ZERO, |peer| peer.next_index);
+    let awaits_snapshot = peer.is_some_and(|peer| matches!(peer.pace, Pace::Snapshot(_)));
     let answer = |body| {
         let stamp =
             Stamp { round: node.leadership().map_or(0, |it| it.round), sent: Some(Instant(now)) };
@@ -182,6 +201,8 @@ pub(crate) fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
         }
         (4, None) => Move::Input(ask_for(dice.pick(&[&[1, 2][..], &[2, 3], &[1, 2, 3, 4]]), &[])),
         (5, None) if node.is_leader() => answer(conflict(next_index.previous().0, EntryId::ZERO)),
+        // An older acknowledgement arrives while the snapshot is on its way.
+        (6, None) if awaits_snapshot => answer(accepted(0)),
         (_, None) if node.is_leader() => answer(accepted(node.log().last().index.0)),
         (_, None) => Move::Input(Input::Campaign),
     }

@@ -123,6 +123,7 @@ impl Server {
             TakenStep { now, before, input, after: &self.node, effects: &effects, added: &added };
         let finding = taken.judge(&self.protocol.params);
         assert!(finding.claims.is_empty(), "{finding}: {taken:?}");
+        assert!(self.waits_for_reads(&input.base(), &effects), "{input:?} breaks ReadProgress");
 
         self.writes.extend(effects.persist.clone());
         (effects, added)

@@ -15,6 +15,7 @@ mod reads;
 mod refinement;
 mod reports;
 mod snapshots;
+mod writes;
 
 use crate::common::*;
 use between::{

@@ -53,6 +53,7 @@ impl<R: Rules> Watched<R> {
                 self.protocol.step(&mut self.node, moment, input.clone(), &mut effects);
                 self.monitor.step(moment, input, &self.node, &effects)?;
             }
+            Move::Added(input) => self.step_added(input)?,
         }
         Ok(())
     }

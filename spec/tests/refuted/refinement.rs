@@ -2,25 +2,27 @@
 
 use quorate_spec::property::refines::{Broken, refines};
 use quorate_spec::property::step::vote_sound;
+use quorate_spec::role::PendingRead;
 use quorate_spec::{
-    Body, Effects, Envelope, Index, Input, Message, Node, Outgoing, ReadAnswer, Term, Token,
-    WriteId,
+    Body, Effects, Envelope, Forward, Index, Input, Message, Node, Outgoing, ReadAnswer, Role,
+    Term, Token, WriteId,
 };
 
 use super::membership::AppendsAtOnce;
 use super::{candidate, follower, from, leader, life};
+use crate::common::open_node::edited;
 use crate::common::*;
 
-struct Step {
+pub(super) struct Step {
     before: Node,
     input: Input,
-    after: Node,
-    effects: Effects,
+    pub(super) after: Node,
+    pub(super) effects: Effects,
 }
 
 impl Step {
     /// The correct step. [`Server::step`] checks that it breaks no claim.
-    fn of(mut server: Server, input: Input) -> Step {
+    pub(super) fn of(mut server: Server, input: Input) -> Step {
         let before = server.node.clone();
         let effects = server.step(input.clone());
         Step { before, input, after: server.node, effects }
@@ -38,7 +40,7 @@ impl Step {
         self
     }
 
-    fn verdict(&self) -> Result<(), Broken> {
+    pub(super) fn verdict(&self) -> Result<(), Broken> {
         refines(&self.before, &self.input, &self.after, &self.effects)
     }
 }
@@ -158,4 +160,39 @@ fn a_server_must_not_queue_a_read_that_has_not_arrived() {
         step.input = read(8);
         assert_eq!(step.verdict(), Err("reading"));
     }
+}
+
+/// A check that searched the list once for each read would take many minutes.
+#[test]
+fn a_step_is_checked_beside_a_million_waiting_reads() {
+    let tokens = || (0..1_000_000).map(Token);
+
+    let mut follower = follower(1, &[1]);
+    follower.node = edited(&follower.node, |node| {
+        node.forwards.extend(tokens().map(|token| Forward { token, asked: None }));
+    });
+    assert_eq!(Step::of(follower, Input::Tick).after.forwards().len(), 1_000_000);
+
+    let mut leader = settled_leader();
+    leader.step(read(0));
+    let request = leader.poll(2).unwrap().message;
+    leader.node = edited(&leader.node, |node| {
+        let Role::Leader(leadership) = &mut node.role else { panic!("it leads") };
+        let first = leadership.reads[0];
+        leadership.reads = tokens().map(|token| PendingRead { token, ..first }).collect();
+    });
+    assert_eq!(Step::of(leader.clone(), Input::Tick).verdict(), Ok(()));
+
+    leader.reads = tokens().collect();
+    assert_eq!(leader.hears_answer(2, &request).reads.len(), 1_000_000);
+}
+
+#[test]
+fn waiting_reads_may_change_their_order() {
+    let mut server = follower(1, &[1]);
+    (1..=3).for_each(|token| drop(server.step(read(token))));
+
+    let mut step = Step::of(server, Input::Tick);
+    step.after = edited(&step.after, |node| node.forwards.reverse());
+    assert_eq!(step.verdict(), Ok(()));
 }

@@ -33,6 +33,7 @@ pub(super) fn facts(scenario: &Scenario, step: &[&Change], position: usize) -> S
     if change.trigger != Trigger::Restart {
         effects(scenario, change, later, &mut facts);
     }
+    numbers_of_writes(change, &mut facts);
     storage(scenario, &change.new, &mut facts);
     peers(change, &mut facts);
     times(&scenario.params, change, &mut facts);
@@ -105,6 +106,29 @@ fn effects(scenario: &Scenario, change: &Change, later: &[&Change], facts: &mut 
         None if publishes_later => "It publishes only later in this step.".into(),
         None => "It publishes nothing.".into(),
     });
+}
+
+/// Only the two guards about these numbers need them.
+fn numbers_of_writes(change: &Change, facts: &mut Vec<String>) {
+    let guard = change.rejection().and_then(|rejection| rejection.guard);
+    if !matches!(guard, Some("the write's number" | "the pending writes")) {
+        return;
+    }
+
+    if let Some(persist) = &change.effects.persist {
+        facts.push(format!("The write has the number {}.", persist.id.0));
+    }
+
+    let before = change.old.node.last_write().0;
+    let after = change.new.node.last_write().0;
+    facts.push(format!("The number of the latest write was {before}, and is now {after}."));
+
+    let pending = Vec::from_iter(change.new.node.unwritten().iter().map(|write| {
+        let content = if write.hard_state { "with" } else { "without" };
+        format!("write {} ({content} the term)", write.id.0)
+    }));
+    let pending = if pending.is_empty() { "no write".into() } else { listed(&pending) };
+    facts.push(format!("{:?} lists {pending} as pending.", change.id()));
 }
 
 fn write(write: &Write) -> String {

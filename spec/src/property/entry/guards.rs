@@ -139,6 +139,10 @@ const SENTENCES: &[(Broken, &str)] = &[
         "A leader sends only a snapshot of its own committed entries, with their configuration.",
     ),
     (
+        "the pending writes",
+        "A server lists exactly the writes that its disk has not reported yet, in order. It records truly which of them have the term and the vote.",
+    ),
+    (
         "the proposal",
         "A step names exactly the entries that it has appended for a client's commands.",
     ),
@@ -147,6 +151,19 @@ const SENTENCES: &[(Broken, &str)] = &[
         "Only a candidate asks for votes, and only a leader sends entries or installs a snapshot.",
     ),
     ("the sender's term", "A message carries the term that its sender has at the end of the step."),
+    ("the server's id", "A server keeps its id."),
+    (
+        "the write's number",
+        "A server numbers its writes consecutively, and remembers the number of its latest write.",
+    ),
+    (
+        "the written entries",
+        "A write names the last entry that the step leaves unchanged, and has exactly the entries after that entry.",
+    ),
+    (
+        "the written snapshot",
+        "A written snapshot is the one that the log starts from, with the configuration at its last entry. The write replaces the whole log exactly if the state machine restores that snapshot.",
+    ),
     (
         "vote",
         "Within a term, a server keeps its vote, and gets one only by granting a request. A later term clears the vote.",

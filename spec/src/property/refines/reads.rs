@@ -3,7 +3,7 @@
 use super::{Broken, require};
 use crate::effects::{Effects, Input};
 use crate::message::{Body, Envelope};
-use crate::node::Node;
+use crate::node::{Forward, Node};
 use crate::property::membership::has_both_majorities;
 use crate::property::reads::confirmation_sound;
 use crate::role::{Leadership, PendingRead, Progress};
@@ -17,15 +17,18 @@ pub(super) fn refines(
     effects: &Effects,
 ) -> Result<(), Broken> {
     let had = before.leadership().filter(|_| before.current_term() == after.current_term());
-    let has_arrived = |token, asker| has_arrived(before, input, token, asker);
+    let mut waiting = Cursor::over(had.map_or(&[], |had| &had.reads));
+    let mut forwards = Cursor::over(before.forwards());
+
+    let mut has_arrived = |token, asker| has_arrived(&mut forwards, input, token, asker);
     require("reading", after.forwards().iter().all(|read| has_arrived(read.token, None)))?;
 
     if let Some(leadership) = after.leadership() {
         require("confirms", confirmation_sound(before, input, after))?;
         require("round_of_read", had.is_none_or(|had| remembers_rounds(had, leadership)))?;
 
-        let old = |read: &PendingRead| had.is_some_and(|had| had.reads.contains(read));
-        for read in leadership.reads.iter().filter(|read| !old(read)) {
+        let is_new = |read: &&PendingRead| waiting.find(|old| old == *read).is_none();
+        for read in leadership.reads.iter().filter(is_new) {
             require("read_index", is_read_index(after, read.index))?;
             require("reading", has_arrived(read.token, read.forwarded_by))?;
             // A request that has left says nothing of a read that came later.
@@ -41,10 +44,7 @@ pub(super) fn refines(
         }
 
         require("leader", after.is_leader())?;
-        let waited = had.and_then(|had| {
-            let this = |read: &&PendingRead| (read.token, read.forwarded_by) == (token, asker);
-            had.reads.iter().find(this)
-        });
+        let waited = waiting.find(|read| read.token == token && read.forwarded_by == asker);
         let expected = match waited {
             Some(read) => index == read.index,
             None => is_read_index(after, index),
@@ -69,6 +69,25 @@ pub(super) fn refines(
     Ok(())
 }
 
+/// Searches a list of reads. A correct step keeps their order, so all its searches together take linear time.
+struct Cursor<'a, T> {
+    reads: &'a [T],
+    position: usize,
+}
+
+impl<'a, T> Cursor<'a, T> {
+    fn over(reads: &'a [T]) -> Self {
+        Cursor { reads, position: 0 }
+    }
+
+    /// Begins at the previous match, and goes once round the whole list.
+    fn find(&mut self, matches: impl Fn(&T) -> bool) -> Option<&'a T> {
+        let mut positions = (self.position..self.reads.len()).chain(0..self.position);
+        self.position = positions.find(|at| matches(&self.reads[*at]))?;
+        Some(&self.reads[self.position])
+    }
+}
+
 /// Whether the leader still knows the latest round that has left for each peer. The other guards rely on that record.
 fn remembers_rounds(had: &Leadership, has: &Leadership) -> bool {
     has.peers.iter().all(|(id, peer)| had.peers.get(id).is_none_or(|old| old.asked <= peer.asked))
@@ -76,10 +95,14 @@ fn remembers_rounds(had: &Leadership, has: &Leadership) -> bool {
 
 /// Whether this input brings the read, or the server has it from its time as a follower. An index for a read that
 /// has yet to arrive could be stale by then.
-fn has_arrived(before: &Node, input: &Input, token: Token, asker: Option<NodeId>) -> bool {
+fn has_arrived(
+    forwards: &mut Cursor<'_, Forward>,
+    input: &Input,
+    token: Token,
+    asker: Option<NodeId>,
+) -> bool {
     let Some(asker) = asker else {
-        return *input == Input::Read(token)
-            || before.forwards().iter().any(|it| it.token == token);
+        return *input == Input::Read(token) || forwards.find(|it| it.token == token).is_some();
     };
 
     let Input::Receive(envelope) = input else { return false };

@@ -71,7 +71,7 @@ fn of_configuration(true_one: &Configuration) -> Lies<Configuration> {
     lies
 }
 
-fn of_snapshot(snapshot: &Snapshot, sender: &Node) -> Lies<Snapshot> {
+pub(super) fn of_snapshot(snapshot: &Snapshot, sender: &Node) -> Lies<Snapshot> {
     let Snapshot { last, configuration } = snapshot;
 
     let mut lies =
@@ -85,7 +85,7 @@ fn of_snapshot(snapshot: &Snapshot, sender: &Node) -> Lies<Snapshot> {
     lies
 }
 
-fn of_entries(entries: &Entries, previous: Index, sender: &Node) -> Lies<Entries> {
+pub(super) fn of_entries(entries: &Entries, previous: Index, sender: &Node) -> Lies<Entries> {
     let Entries { runs, configurations } = entries;
     let changed = |change: &dyn Fn(&mut Entries)| {
         let mut entries = entries.clone();

@@ -1,7 +1,8 @@
-//! Falsifies one field of one real message at a time. The monitor must reject each such step, unless
-//! `NOT_NEEDED` says why the proof does not rely on that field.
+//! Falsifies one field at a time: of a real step's messages, its write, and the node's list of pending writes.
+//! The monitor must reject each such step, unless `NOT_NEEDED` says why the proof does not rely on that field.
 
 mod lies;
+mod writes;
 
 use std::collections::BTreeMap;
 
@@ -16,8 +17,8 @@ use quorate_test_seed::chosen_seed_or;
 use self::lies::{
     Lies, STRANGER, lie, of_added, of_body, of_install, of_proposal, of_role, of_term, within,
 };
-use crate::common::dice::Dice;
-use crate::common::script::{Move, Start, Turn, helpful_move, some_added_input};
+use self::writes::{of_node, of_persist};
+use crate::common::script::{Move, Start, Turn};
 use crate::common::*;
 
 /// Each of these covers the falsifications whose names begin so.
@@ -36,7 +37,7 @@ const NOT_NEEDED: &[(&[&str], &str)] = &[
     ),
     (
         &["Copy from"],
-        "the receiver takes only a committed entry from a copy, whichever server has sent it",
+        "the receiver trusts the last entry of a copy, and does not rely on who has sent that copy",
     ),
     (
         &[
@@ -61,6 +62,11 @@ const NOT_NEEDED: &[(&[&str], &str)] = &[
         "the step `pre_vote` asks only for the end of the promise, which the monitor checks",
     ),
     (&["AppendConflict prev_index", "AppendConflict hint"], "these only choose the next request"),
+    (
+        &["node pending durable_to"],
+        "DurableIndexSound judges this index in the step in which it becomes the durable index",
+    ),
+    (&["node pending due_by"], "this time only makes a leader with a stalled disk step down"),
 ];
 
 /// The scripts of this seed produce every kind of message and each falsification.
@@ -106,15 +112,15 @@ struct Step {
 }
 
 impl Step {
-    fn take(server: &mut Server, chosen: Move, added_input: Option<AnyInput>) -> Step {
+    fn take(server: &mut Server, chosen: Move) -> Step {
         let moment = Moment { now: Instant(server.now), draw: server.draw };
         let before = server.node.clone();
         let mut effects = Effects::default();
 
-        let input = match (added_input, chosen) {
-            (Some(input), _) => Some(input),
-            (None, Move::Input(input)) => Some(input.into()),
-            (None, Move::Poll(peer, limit)) => {
+        let input = match chosen {
+            Move::Input(input) => Some(input.into()),
+            Move::Added(input) => Some(input.into()),
+            Move::Poll(peer, limit) => {
                 effects.send.extend(server.protocol.poll_transmit(
                     &mut server.node,
                     peer,
@@ -123,7 +129,7 @@ impl Step {
                 ));
                 None
             }
-            (None, Move::Wait(time)) => {
+            Move::Wait(time) => {
                 server.now += time;
                 None
             }
@@ -175,6 +181,8 @@ impl Step {
             }));
         }
 
+        lies.extend(within("node", of_node(&self.after), |after| Step { after, ..self.clone() }));
+
         if self.input.is_none() {
             let message = Message::new(self.after.current_term(), accepted(0));
             let reply = Outgoing { needs: self.after.last_write(), to: n(2), message };
@@ -185,6 +193,11 @@ impl Step {
             return lies;
         }
 
+        lies.extend(within(
+            "write",
+            of_persist(self.effects.persist.as_ref(), &self.after),
+            |persist| changed(&|it| it.effects.persist = persist.clone()),
+        ));
         lies.extend(within(
             "install",
             of_install(self.effects.install.as_ref(), &self.after),
@@ -202,10 +215,9 @@ impl Step {
 /// For each falsification that these scripts have tried, a step with it that the monitor has accepted.
 fn falsify(seed: u64) -> BTreeMap<String, Option<Step>> {
     let random = &mut Gen::from_size_and_seed(100, seed);
-    let dice = &mut Dice(seed);
     let mut tried: BTreeMap<String, Option<Step>> = BTreeMap::new();
 
-    for script in 0..600 {
+    for script in 0..1_200 {
         let mut server = Start::arbitrary(random).server();
         server.restart_at(server.now);
         let params = server.protocol.params;
@@ -213,12 +225,8 @@ fn falsify(seed: u64) -> BTreeMap<String, Option<Step>> {
         let mut monitor = Monitor::start(params, now, server.disk.clone(), &server.node).unwrap();
 
         for turn in Vec::<Turn>::arbitrary(random) {
-            let chosen = match script % 2 == 0 && !dice.one_in(3) {
-                true => helpful_move(dice, &server.node, server.now),
-                false => turn.resolve(&server.node).0,
-            };
-            let added_input = dice.one_in(8).then(|| some_added_input(dice, &server.node).into());
-            let step = Step::take(&mut server, chosen, added_input);
+            let (chosen, _) = turn.resolve_any(script % 2 == 0, &server);
+            let step = Step::take(&mut server, chosen);
 
             // The theorem about pre-votes needs every server to use them.
             let counts = |name: &str| params.pre_vote || !name.starts_with("PreVoteGrant");
@@ -263,12 +271,25 @@ fn each_kind_of_message_is_falsified_and_each_listed_field_is_really_ignored() {
         "Copy snapshot configuration",
         "install left out",
         "proposed left out",
+        "write id",
+        "write hard_state vote",
+        "write compaction configuration",
+        "write compaction with the latest configuration",
+        "write compaction as an installation",
+        "write installation configuration",
+        "write log keep lower",
+        "write log keep higher",
+        "write log entries configuration outgoing left out",
+        "node pending hard_state",
+        "node pending swapped",
     ];
     for wanted in kinds.iter().map(String::as_str).chain(rare) {
         assert!(tried.keys().any(|name| is_covered(name, wanted)), "no script tries `{wanted}`");
     }
 
     for excuse in excuses() {
+        assert!(!excuse.starts_with("write"), "a storage may rely on each field of a write");
+
         let is_used = tried.iter().any(|(name, step)| is_covered(name, excuse) && step.is_some());
         assert!(is_used, "the monitor checks `{excuse}`, so remove it from the list");
     }
