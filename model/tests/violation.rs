@@ -117,6 +117,19 @@ fn two_findings_are_shown_only_if_they_differ() {
 }
 
 #[test]
+fn a_wrong_number_of_a_write_and_a_wrong_id_show() {
+    let file = edited_export(|step| {
+        step["observed"]["Step"]["effects"]["persist"]["id"] = 70.into();
+        step["observed"]["Step"]["after"]["id"] = 8.into();
+    });
+
+    let text = explained(file.path(), &[]);
+    for part in ["give this write the number 70", "id n1 n8 n1", "latest write 11 12 11"] {
+        assert!(text.contains(part), "{part} is missing: {text}");
+    }
+}
+
+#[test]
 fn a_step_that_breaks_nothing_or_is_implausible_is_refused() {
     let refused =
         |file: NamedTempFile| refusal(&["explore", "--trace", file.path().to_str().unwrap()]);

@@ -94,6 +94,7 @@ fn a_violation_fails_the_check_even_if_the_time_limit_comes_before_its_run() {
         let outcome = stopped_at(stage, 0, 2, &model(named("late"), Bug::CountsOldVotes));
 
         assert!(outcome.run.is_none() && !report(&outcome).has_passed());
+        assert!(one_line(&outcome).contains("The search was still preparing its run."));
         assert!(one_line(&outcome).ends_with(
             "-- late ElectionSafety Failed: ElectionSafety is violated in the scenario `late`."
         ));

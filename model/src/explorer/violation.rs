@@ -260,7 +260,7 @@ fn state_table(before: &Node, after: &Node, correct: &Node, now: Instant) -> Vec
     rows
 }
 
-fn fields(node: &Node, now: Instant) -> [(&'static str, String); 11] {
+fn fields(node: &Node, now: Instant) -> [(&'static str, String); 12] {
     let log = node.log();
     let none = || "-".to_owned();
     let peers = node.leadership().into_iter().flat_map(|leadership| &leadership.peers);
@@ -280,6 +280,7 @@ fn fields(node: &Node, now: Instant) -> [(&'static str, String); 11] {
         ("members", configuration(log.configuration())),
         ("promise ends", promise.map_or_else(none, |until| relative(until, now))),
         ("answered requests", if heard.is_empty() { none() } else { heard.join("\n") }),
+        ("id", format!("n{}", node.id())),
     ]
 }
 
@@ -313,6 +314,10 @@ fn effects(Outcome { node, effects, added }: &Outcome, now: Instant) -> String {
             ));
         }
     }
+
+    // The table of the node has the number that a correct write gets.
+    let misnumbered = effects.persist.as_ref().filter(|persist| persist.id != node.last_write());
+    all.extend(misnumbered.map(|persist| format!("give this write the number {}", persist.id.0)));
 
     all.extend(effects.publish.map(|view| match view.lease_until {
         Some(Instant(u64::MAX)) => "publish a lease without end".to_owned(),
