@@ -112,14 +112,21 @@ fn a_violation_that_was_already_found_is_reported() {
 
 #[test]
 fn a_walk_that_had_only_its_short_beginning_has_all_figures_of_that_beginning() {
-    let text = interrupted_at("five", "five race3 --in-flight 16 --steps 5000 --json");
-    let report: Value = serde_json::from_str(&text).expect(&text);
-    let walk = &report["walks"][0];
+    let walk_in = |text: &str| serde_json::from_str::<Value>(text).expect(text)["walks"][0].take();
+    let arguments = "race3 --in-flight 16 --steps 5000 --json";
 
-    let figure = |name: &str| walk[name].as_u64().expect("a number");
-    assert_eq!(walk["finished"], false);
-    assert!((1..5_000).contains(&figure("steps")), "{walk}");
-    assert!(figure("walks") > 0 && figure("highest_term") > 0, "{walk}");
+    // The search of `five` never ends, so the full walk never begins.
+    let short = walk_in(&interrupted_at("five", &format!("five {arguments}")));
+    assert_eq!(short["finished"], false);
+
+    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
+    let output = program.args(arguments.split(' ')).output().expect("the program starts");
+    let full = walk_in(&String::from_utf8_lossy(&output.stdout));
+
+    for figure in ["steps", "walks", "highest_term"] {
+        assert!(short[figure].as_u64() > Some(0), "{short}");
+        assert_eq!(short[figure], full[figure], "{figure}");
+    }
 }
 
 /// A shell script starts its background jobs so.

@@ -187,9 +187,7 @@ impl Check<'_> {
 
 /// The first steps of this walk. They run without the monitor, so that harm which is near comes first.
 fn short_walk(walk: Scenario) -> Scenario {
-    // The last step is left to the full walk. An interrupted check would otherwise report all steps.
-    let steps = walk.steps.saturating_sub(1).clamp(1, SHORT_WALK);
-    Scenario { steps, is_monitored: false, ..walk }
+    Scenario { steps: walk.steps.min(SHORT_WALK), is_monitored: false, ..walk }
 }
 
 impl Job {
