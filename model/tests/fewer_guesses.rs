@@ -21,7 +21,7 @@ const CLUSTERS: [(&str, &[&str]); 8] = [
     ("--voters 2 --led --late-messages 1 --transfers 1", &[]),
     (
         "--voters 2 --led --late-messages 1 --lease",
-        &["VotesInsidePromise", "PreVotesInsidePromise", "TruncatesAlways"],
+        &["VotesInsidePromise", "PreVotesInsidePromise"],
     ),
     ("--voters 2 --led --late-messages 1 --change 1", &[]),
     ("--voters 2 --led --late-messages 1 --snapshots 1", &[]),

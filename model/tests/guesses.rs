@@ -11,8 +11,8 @@ const TWO: &str = "--voters 2 --led";
 const DOUBT: &str = "reduction_may_hide_violation";
 const UNLESS: &str = "unless a reduction hides one";
 
-/// A cluster in which `drop-dead-messages` hides the violation.
-const HIDDEN: &str = "--voters 2 --led --lease --late-messages 1 --mutant TruncatesAlways";
+/// A cluster in which `forget-votes` hides the violation.
+const HIDDEN: &str = "--voters 2 --led --lease --late-messages 1 --mutant VotesInsidePromise";
 
 /// Asserts the violation, and that its printed command and its export replay it. Returns the printed text.
 fn assert_violated(cluster: &str, claim: &str, steps: usize) -> String {
@@ -51,8 +51,8 @@ fn a_violation_that_a_guess_hides_is_the_verdict() {
     let checkpoint = format!("--checkpoint {}", folder.path().display());
 
     // The second run with the checkpoint continues a search that has already passed.
-    for options in ["", "--max-steps 13", "--processes 2", &checkpoint, &checkpoint] {
-        let text = assert_violated(&format!("{HIDDEN} {options}"), "LeaderCompleteness", 13);
+    for options in ["", "--max-steps 12", "--processes 2", &checkpoint, &checkpoint] {
+        let text = assert_violated(&format!("{HIDDEN} {options}"), "Refines", 12);
         assert!(text.contains("A reduction hid this run"), "{text}");
     }
 }

@@ -109,7 +109,7 @@ fn workers_refuse_another_slice_and_all_learn_of_a_failure() {
 #[test]
 fn only_the_first_worker_searches_again_with_fewer_guesses() {
     let settings = ClusterSettings::parse("--voters 2 --led --lease --late-messages 1").unwrap();
-    let cluster = ClusterCheck::of(settings, Some(Mutation::TruncatesAlways));
+    let cluster = ClusterCheck::of(settings, Some(Mutation::VotesInsidePromise));
     let outcomes = team(2, |_, resources| cluster.clone().resources(resources).run().unwrap());
 
     assert!(outcomes[0].violation().is_some(), "{}", outcomes[0]);
