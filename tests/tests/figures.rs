@@ -15,8 +15,8 @@ fn read(page: &str) -> String {
 /// The section that a link such as `page.md#a-heading` leads to.
 fn section(link: &str) -> String {
     let (page, anchor) = link.split_once('#').unwrap();
-    let is_it =
-        |text: &&str| text.lines().next().unwrap().to_lowercase().replace(' ', "-") == anchor;
+    let anchor_of = |heading: &str| heading.to_lowercase().replace(' ', "-").replace('\'', "");
+    let is_it = |text: &&str| anchor_of(text.lines().next().unwrap()) == anchor;
     read(page)
         .split("\n## ")
         .find(is_it)
