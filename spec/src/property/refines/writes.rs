@@ -1,7 +1,7 @@
 //! Checks all that a step's write says, and the server's list of pending writes.
 //!
-//! The abstract machine knows a server by its disk alone. So a write must give any storage the state that is in memory,
-//! whichever of the write's fields that storage relies on.
+//! The abstract machine knows a server by its disk alone. A storage may rely on any field of a write, so each
+//! field must agree with the server's memory.
 
 use super::{Broken, require};
 use crate::durable::{Durable, LogWrite, SnapshotWrite};
