@@ -21,6 +21,7 @@ CHECKER = ["build", "-p", "quorate-model"]
 # The slow tests, most of them with random inputs. They get only the mutants that the others miss.
 SLOW = [
     "laws::",
+    "falsified::",
     "renumber::",
     "lost_snapshot::",
     "quorum_table::",
