@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use quorate::{ProposeError, Session};
+use quorate::{NodeId, ProposeError, Session};
 use tokio::time::{sleep, timeout};
 
 use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
@@ -18,6 +18,8 @@ use crate::store::kept_replies;
 use crate::store::operation::{Batch, StoreOperation};
 use crate::store::waiting::ClientRoom;
 use crate::time;
+
+const OVERLOADED: &str = "the cluster is overloaded";
 
 impl Proposals {
     /// Logs the operations as one batch, and returns their replies.
@@ -199,10 +201,7 @@ impl Proposals {
                 Err(ProposeError::AnswerNotKept) if self.node.level() > 0 => Ok(Vec::new()),
                 Err(ProposeError::AnswerNotKept) => Err(Unanswered::ReplyLost),
                 Err(_) if may_be_logged => Err(Unanswered::Unknown(NO_LEADER)),
-                Err(ProposeError::Overloaded) => {
-                    Err(Unanswered::Refused("the cluster is overloaded"))
-                }
-                Err(_) => Err(Unanswered::Refused(NO_LEADER)),
+                Err(error) => Err(refusal(&error, self.node.view().leader)),
             };
         }
     }
@@ -273,6 +272,16 @@ impl Proposals {
     }
 }
 
+/// What a client hears if no attempt was logged, and the last one has ended with this error.
+fn refusal(error: &ProposeError, leader: Option<NodeId>) -> Unanswered {
+    match error {
+        // A node that has not heard the cluster's time has no stamp, which the library also reports as
+        // overload. Without a leader, it never hears that time.
+        ProposeError::Overloaded if leader.is_some() => Unanswered::Refused(OVERLOADED),
+        _ => Unanswered::Refused(NO_LEADER),
+    }
+}
+
 /// A session that returns to the idle ones at the end of this value.
 pub(super) struct LentSession<'a> {
     proposals: &'a Proposals,
@@ -292,5 +301,18 @@ impl LentSession<'_> {
 impl Drop for LentSession<'_> {
     fn drop(&mut self) {
         self.proposals.idle().extend(self.session.take());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_with_a_leader_calls_the_cluster_overloaded() {
+        let told = |leader| refusal(&ProposeError::Overloaded, leader);
+
+        assert_eq!(told(Some(NodeId(2))), Unanswered::Refused(OVERLOADED));
+        assert_eq!(told(None), Unanswered::Refused(NO_LEADER));
     }
 }
