@@ -44,10 +44,10 @@ fn warn_of_nesting(mistake: &str, inner: &Path, outer: &Path) {
 
     warn!(
         "--data may be {mistake}: it chooses the node in {inner}, but {outer} has the files of a node \
-         too. Keep both. Take these steps only if keys are missing. First back up this cluster, stop \
-         each node with this warning, and move {inner} out of {outer}. {remedy}. Once the old keys are \
-         back, `quorate restore --overwrite` can add the backup. That replaces each old key that the backup \
-         has too"
+         too. Keep both folders. Take these steps only if keys are missing. Stop the clients, back up this \
+         cluster into FILE, stop each node with this warning, and move {inner} to a new place outside \
+         {outer}. {remedy}. Once the old keys are back, back them up into another file. Then `quorate \
+         restore --overwrite FILE` can add the newer keys. That replaces each old key that FILE has too"
     );
 }
 

@@ -379,10 +379,12 @@ fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
             &warning,
             &[
                 "Keep both",
+                "Stop the clients",
                 "back up",
                 "stop each node",
                 "move",
                 "Use --data",
+                "back them up into another file",
                 "restore --overwrite",
                 "replaces",
             ],

@@ -54,11 +54,14 @@ pub(super) fn command_for_harm(
     let is_default = SCENARIOS.iter().chain(&WALKS).any(|it| it.name == scenario.name);
     let is_unchanged = changed_bounds(scenario).is_empty() && seed == DEFAULT_SEED;
 
+    // The default check delivers no added input, so this family takes its place.
+    let family = family_with_added_inputs(scenario.name);
+    let has_wider_check = is_default || family.is_some();
+
     // The harm often lies in another scenario than the first wrong step.
     let mut words = vec![PROGRAM.to_owned()];
-    if is_searched || (is_default && is_unchanged) {
-        // The default check delivers no added input.
-        words.extend(family_with_added_inputs(scenario.name).map(str::to_owned));
+    if is_searched || (has_wider_check && is_unchanged) {
+        words.extend(family.map(str::to_owned));
         words.extend(name_of(bug));
     } else {
         words.push(arguments(scenario, bug, seed));
