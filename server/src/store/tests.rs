@@ -200,6 +200,24 @@ fn a_restore_shows_all_its_keys_at_once_and_expires_if_it_stalls() {
     assert_eq!(at(&mut store, 999_999, vec![finish, look]), "+OK *3 $1 2 $1 2 $1 1 ");
 }
 
+#[test]
+fn a_key_that_has_expired_in_a_backup_still_overwrites_a_live_key() {
+    let mut store = Store::default();
+    at(&mut store, 1, vec![set("a", "1", Expiry::Never), set("b", "1", Expiry::Never)]);
+
+    // The restore runs when the time of day is 1,100.
+    let expired = (text("a"), text("2"), Some(1_050));
+    let alive = (text("b"), text("2"), Some(1_500));
+    let operations = vec![
+        restore(RestoreStep::Begin { overwrite: true }),
+        restore(RestoreStep::Keys(vec![expired, alive])),
+        restore(RestoreStep::Finish { overwrite: true }),
+        Op::GetAll(["a", "b"].map(text).into()),
+    ];
+
+    assert_eq!(at(&mut store, 100, operations), "+OK +OK +OK *2 $-1 $1 2 ");
+}
+
 fn operation() -> impl Strategy<Value = Op<'static>> {
     let key = || prop::sample::select(&["a", "b", "c", "d"][..]);
     let expiry = prop_oneof![
