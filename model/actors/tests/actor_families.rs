@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use quorate_actors::results::{Report, describe};
+use quorate_actors::results::{Report, describe, grouped};
 use quorate_actors::search::{Outcome, Search, Verdict};
 use quorate_actors::{
     Action, Bug, Group, Msg, PROPERTIES, RaftModel, Scenario, Server, State, Timer, every_change,
@@ -452,11 +452,19 @@ fn the_bounds_name_the_added_inputs_of_a_scenario() {
 
 /// The report on invented outcomes, of which the first `complete` came to their end.
 fn report(scenarios: impl Iterator<Item = Scenario>, complete: usize) -> String {
+    report_with_states(scenarios, complete, 100_000)
+}
+
+fn report_with_states(
+    scenarios: impl Iterator<Item = Scenario>,
+    complete: usize,
+    states: usize,
+) -> String {
     let outcomes = Vec::from_iter(scenarios.enumerate().map(|(position, scenario)| {
         let verdict = if position % 2 == 0 { Verdict::Holds } else { Verdict::Vacuous };
         Outcome {
             scenario,
-            states: 100_000,
+            states,
             walks: 0,
             highest_term: Term(0),
             verdicts: property_names().map(|property| (property, verdict)).collect(),
@@ -484,6 +492,23 @@ fn a_pass_or_an_incomplete_check_fits_on_68_lines() {
             assert!(text.lines().all(|line| line.len() <= 80), "{text}");
             assert_eq!(text.contains("Passed: "), complete == usize::MAX, "{text}");
         }
+    }
+}
+
+#[test]
+fn the_columns_align_under_counts_as_long_as_that_of_the_largest_family() {
+    let all = families().flat_map(|(_, scenarios)| scenarios).copied();
+    let text = report_with_states(all, usize::MAX, 6_000_000);
+
+    let head = text.lines().find(|line| line.contains(" ES QI ")).expect("there is a table");
+    let end_of_states = head.find(" adds").expect("the last column has a head");
+
+    for (name, scenarios) in families() {
+        let row = text.lines().find(|line| line.split(' ').next() == Some(name)).expect(name);
+        let states = grouped(scenarios.len() * 6_000_000);
+
+        assert!(row[..end_of_states].ends_with(&states), "{text}");
+        assert!(row.len() <= 80, "{text}");
     }
 }
 

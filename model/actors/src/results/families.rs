@@ -146,9 +146,9 @@ fn line(cells: [String; 7], additions: &[String]) -> String {
     let [name, servers, terms, scenarios, elections, quorums, states] = cells;
 
     // The first two columns share their width, so the longest name reaches below the head `servers`.
-    let width = 25_usize.saturating_sub(name.len());
+    let width = 24_usize.saturating_sub(name.len());
     let start = format!(
-        "{name} {servers:>width$} {terms:>5} {scenarios:>9} {elections:>2} {quorums:>2} {states:>10} "
+        "{name} {servers:>width$} {terms:>5} {scenarios:>9} {elections:>2} {quorums:>2} {states:>11} "
     );
 
     let separator = format!("\n{}", " ".repeat(start.len()));
