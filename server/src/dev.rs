@@ -9,7 +9,8 @@ use tokio::task::JoinSet;
 use crate::node::KeyValueServer;
 use crate::operator::print;
 use crate::serve::memory;
-use crate::serve::options::{self, CommaList, MemberAddress, TlsFiles};
+use crate::serve::options::{self, CommaList, MemberAddress};
+use crate::serve::tls_files::TlsFiles;
 use crate::store::keyspace_events::KeyspaceEvents;
 use crate::{CommandError, stop_signal};
 

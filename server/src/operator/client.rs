@@ -21,7 +21,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::status::size;
 use crate::admin::report::{NodeReport, Problem};
-use crate::serve::options::{TlsFiles, address};
+use crate::serve::options::address;
+use crate::serve::tls_files::TlsFiles;
 use crate::{CommandError, logging};
 
 /// Which cluster a command is for, and how it prints its result.

@@ -34,6 +34,7 @@ pub(crate) mod sentinel_view;
 mod socket;
 mod subscriber_care;
 mod subscriptions;
+pub(crate) mod tls_files;
 mod transaction;
 mod writing;
 

@@ -9,16 +9,13 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate::clock::span;
-use quorate::tcp::tls::separate_pem;
-use quorate::tcp::{Addresses, ClusterId, Security, Tls, TlsError};
+use quorate::tcp::{Addresses, ClusterId, Security};
 use quorate::{Begin, Builder, Limits, NodeId, Params, ReadLevel, SessionLimits, Site};
-use tracing::info;
-use tracing::subscriber::{NoSubscriber, with_default};
 
 use super::access::AccessFiles;
 use super::memory;
+use super::tls_files::TlsFiles;
 use crate::CommandError;
-use crate::secrets::read_pem;
 use crate::store::SHORT_REPLIES;
 use crate::store::entry::LEVEL;
 use crate::store::keyspace_events::KeyspaceEvents;
@@ -98,20 +95,6 @@ pub(crate) struct ServeOptions {
     pub(crate) access: AccessFiles,
     #[command(flatten)]
     pub(crate) tls: TlsFiles,
-}
-
-/// The certificate files, in the PEM format. Without them, connections are not encrypted.
-#[derive(Args, Clone, Default, Debug)]
-pub(crate) struct TlsFiles {
-    /// The certificate of the authority that signed all certificates
-    #[arg(long, requires_all = ["certificate", "key"], value_name = "FILE")]
-    pub(crate) authority: Option<PathBuf>,
-    /// The certificate of this node or operator
-    #[arg(long, requires = "authority", value_name = "FILE")]
-    pub(crate) certificate: Option<PathBuf>,
-    /// The private key of the certificate
-    #[arg(long, requires = "authority", value_name = "FILE")]
-    pub(crate) key: Option<PathBuf>,
 }
 
 /// The value of `--scrub-period`.
@@ -274,54 +257,5 @@ impl ServeOptions {
             security,
             begin,
         })
-    }
-}
-
-impl TlsFiles {
-    pub(crate) fn security(&self) -> Result<Security, CommandError> {
-        let Some([authority, chain, key]) = self.read()? else { return Ok(Security::Open) };
-        Tls::from_pem(&authority, &chain, &key).map(Security::Tls).map_err(|it| self.explain(&it))
-    }
-
-    /// Gives a running node what the files contain now, and logs their names.
-    pub(crate) fn reload(&self, used: &Tls) -> Result<(), CommandError> {
-        let Some([authority, chain, key]) = self.read()? else { return Ok(()) };
-        used.reload(&authority, &chain, &key).map_err(|it| self.explain(&it))?;
-
-        info!("reloaded the certificates. {}", self.names());
-        Ok(())
-    }
-
-    /// The file of the authority, if there is one.
-    pub(crate) fn authority(&self) -> Option<Vec<u8>> {
-        // The first reading, for `Tls`, has logged this file's warnings.
-        with_default(NoSubscriber::new(), || {
-            let pem = read_pem("--authority", self.authority.as_ref()?).ok()?;
-            Some(separate_pem(&pem))
-        })
-    }
-
-    fn read(&self) -> Result<Option<[Vec<u8>; 3]>, String> {
-        let TlsFiles { authority: Some(authority), certificate: Some(certificate), key: Some(key) } =
-            self
-        else {
-            return Ok(None);
-        };
-
-        let authority = read_pem("--authority", authority)?;
-        let chain = read_pem("--certificate", certificate)?;
-        Ok(Some([authority, chain, read_pem("--key", key)?]))
-    }
-
-    /// Adds the names of the files, which the library does not know.
-    fn explain(&self, error: &TlsError) -> CommandError {
-        format!("{error}. {}", self.names()).into()
-    }
-
-    /// A sentence that names the three files.
-    fn names(&self) -> String {
-        let files = [&self.authority, &self.certificate, &self.key].into_iter().flatten();
-        let names: Vec<_> = files.map(|file| file.to_string_lossy()).collect();
-        format!("The authority, certificate and key are {}", names.join(", "))
     }
 }
