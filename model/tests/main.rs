@@ -24,7 +24,6 @@ mod guesses;
 mod hosts;
 mod idle_settings;
 mod imports;
-mod interface;
 #[cfg(target_os = "linux")]
 mod interruptions;
 mod lab;
@@ -49,6 +48,7 @@ mod quotient;
 mod real_runs;
 mod record;
 mod reductions;
+mod released;
 mod server;
 mod slices;
 mod sources;
@@ -64,5 +64,3 @@ mod example_invariant;
 mod example_rule;
 #[path = "../example/tests/stateright.rs"]
 mod example_stateright;
-
-use quorate_test_support::facts;

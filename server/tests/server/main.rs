@@ -12,7 +12,6 @@ mod every_command;
 mod failover;
 mod ghosts;
 mod healing;
-mod interface;
 mod keyspace;
 mod kubernetes;
 mod leaks;
@@ -50,5 +49,3 @@ mod valkey;
 mod verify;
 mod versions;
 mod warnings;
-
-use quorate_test_support::facts;

@@ -1,8 +1,8 @@
-//! Runs Cargo from a test or an example, for the programs and tests of another package.
+//! Runs Cargo from a test, for the programs and tests of another package.
 
 use std::env;
 use std::path::PathBuf;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, Stdio};
 
 /// Builds the actor model's program, and returns its path. Cargo itself builds a program only for the
 /// tests of its own package, so the file may be missing or stale.
@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode, Stdio};
 #[must_use]
 pub fn actors_program() -> PathBuf {
     // Plain `cargo test` builds the same, so this usually finds nothing to do.
-    let mut build = cargo("test");
+    let mut build = cargo_test();
     build.args(["--test", "actor_program", "--no-run", "--message-format=json-render-diagnostics"]);
     let output = build.stderr(Stdio::inherit()).output().expect("cargo starts");
     assert!(output.status.success(), "quorate-actors does not build");
@@ -24,48 +24,26 @@ pub fn actors_program() -> PathBuf {
     program.expect("cargo names the program")["executable"].as_str().expect("a path").into()
 }
 
-/// Runs a program of this package in place of the present one, with the same arguments.
-#[must_use]
-pub fn forward(package: &str, program: &str) -> ExitCode {
-    let mut run = cargo("run");
-    run.args(["--package", package, "--bin", program, "--"]).args(env::args_os().skip(1));
-    // The program takes over this process, so that signals reach it.
-    #[cfg(unix)]
-    let status: std::io::Result<std::process::ExitStatus> =
-        Err(std::os::unix::process::CommandExt::exec(&mut run));
-    #[cfg(not(unix))]
-    let status = run.status();
-    match status {
-        Ok(status) => ExitCode::from(u8::from(!status.success())),
-        Err(error) => {
-            eprintln!("Cargo does not start: {error}. Run: cargo run -p {package} --bin {program}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
 /// Runs the tests of this package.
 ///
 /// # Panics
 /// If one of them fails.
 pub fn test(package: &str) {
-    let status = cargo("test").args(["--package", package]).status().expect("cargo starts");
+    let status = cargo_test().args(["--package", package]).status().expect("cargo starts");
     assert!(status.success(), "the tests of {package} fail");
 }
 
-/// This command of Cargo for the workspace, with the profile and the folder of the present program.
-fn cargo(command: &str) -> Command {
+/// `cargo test` for the workspace, with the profile and the folder of the present program.
+fn cargo_test() -> Command {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args([
-        command,
+        "test",
         "--manifest-path",
         concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"),
     ]);
     // A test beside this one may serve Stateright's page, which moves the process into a removed folder.
-    if command == "test" {
-        cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
-    }
-    // A test is TARGET/PROFILE/deps/NAME, and an example TARGET/PROFILE/examples/NAME.
+    cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
+    // A test is TARGET/PROFILE/deps/NAME.
     let this = env::current_exe().expect("the program has a path");
     let mut folders = this.ancestors().skip(2);
     if let (Some(profile), Some(target)) = (folders.next(), folders.next())

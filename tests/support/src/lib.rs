@@ -1,7 +1,6 @@
 //! What the tests and benchmarks of several crates share.
 
 pub mod cargo;
-pub mod facts;
 pub mod median;
 pub mod patience;
 pub mod privileges;

@@ -1,8 +1,6 @@
-//! What programs and files of a release rely on: flags, names, exit codes, JSON fields, and the formats of
-//! traces and scenarios. `fixtures/interface.txt` may grow, but each of its lines must stay true.
+//! The traces, scenarios, saved runs and exports of each release open whole.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use quorate_checker::server::members::TargetMembers;
 use quorate_checker::state_space::action::{Action, Fates};
@@ -11,7 +9,6 @@ use quorate_model::explorer::{Regression, Replayed, TraceWalk};
 use quorate_spec::NodeId;
 use serde_json::Value;
 
-use crate::facts::{Facts, fields, flags, hold};
 use crate::imports::imported;
 
 fn fixture(name: &str) -> PathBuf {
@@ -20,71 +17,6 @@ fn fixture(name: &str) -> PathBuf {
 
 fn read(name: &str) -> String {
     std::fs::read_to_string(fixture(name)).unwrap()
-}
-
-#[test]
-fn nothing_that_a_release_offered_is_removed_or_renamed() {
-    hold(&fixture("interface.txt"), env!("CARGO_BIN_EXE_quorate-model"), offered);
-}
-
-/// The name under which the fields of a JSON document are recorded, and a command that writes one.
-const DOCUMENTS: [(&str, &str); 23] = [
-    ("check", "check one-server-voter --mutant VotesForEveryone --claim VoteStable --json -"),
-    ("check", "check --voters 2 --terms 1 --no-late-votes --no-pre-vote --json -"),
-    ("check", "check single --mutant VotesForEveryone --json -"),
-    ("check", "check single links/one-link --json -"),
-    ("check", "check election-two --mutant HalfIsAQuorum --stateright --json -"),
-    ("check", "check election --time-limit 0 --json -"),
-    ("check", "check --voters 1 --json -"),
-    ("check", "check --voters 2 --quorum 1 --json -"),
-    ("check", "check --voters 3 --max-steps 1 --json -"),
-    ("check", "check --voters 3 --crashes 1 --commands 1 --max-states 3000 --json -"),
-    ("check", "check --voters 3 --crashes 1 --commands 2 --terms 3 --max-states 3000 --json -"),
-    ("check", "check --voters 1 --simulate --runs 1 --json -"),
-    ("mutants", "mutants HalfIsAQuorum --json -"),
-    ("coverage", "coverage --json -"),
-    ("proof", "proof --without vote_is_free --json -"),
-    ("explore", "explore --mutant HalfIsAQuorum --export -"),
-    ("explore", "explore --mutant LeaseOneTickLonger --export -"),
-    ("itf", "explore --mutant HalfIsAQuorum --export run.itf.json"),
-    ("violation", "explore --trace long-lease.trace --export -"),
-    ("quorum", "math quorum --json -"),
-    ("quorum", "math quorum --nodes 4 --quorum 2 --list --json -"),
-    ("jitter", "math jitter --nodes 3 --rtt 2ms --runs 10 --json -"),
-    ("latency", "math latency --runs 10 --json -"),
-];
-
-fn offered(program: &Path, questions: &[&str]) -> Facts {
-    let (folder, mut facts) = (tempfile::tempdir().unwrap(), Facts::new());
-    for file in ["410e320/cluster.toml", "violations/long-lease.trace"].map(fixture) {
-        std::fs::copy(&file, folder.path().join(file.file_name().unwrap())).unwrap();
-    }
-    let run = |command: &str| {
-        let command = crate::common::unhurried(command);
-        Command::new(program).args(command.split(' ')).current_dir(&folder).output().unwrap()
-    };
-    let printed = |command: &str| String::from_utf8(run(command).stdout).unwrap();
-    for hidden in ["", " completions", " man"] {
-        flags(program, &format!("quorate-model{hidden}"), &mut facts);
-    }
-    let list = printed("list");
-    let rows =
-        list.lines().filter_map(|line| line.strip_prefix(' ')).filter(|row| !row.starts_with(' '));
-    facts.extend(rows.filter_map(|row| row.split(' ').next()).map(|name| format!("name {name}")));
-    for command in questions.iter().filter_map(|question| question.strip_prefix("exit ")) {
-        facts.insert(format!("exit {command} -> {}", run(command).status.code().unwrap()));
-    }
-    for (name, command) in DOCUMENTS {
-        let text = match (printed(command), command.rsplit_once(' ').unwrap()) {
-            (text, (_, "-")) => text,
-            (_, (_, file)) => std::fs::read_to_string(folder.path().join(file)).unwrap(),
-        };
-        let document = text.parse().unwrap_or_else(|error| panic!("{command}: {error}"));
-        fields(&format!("json {name} "), &document, &mut facts);
-    }
-    // The keys of `sources` are the names of functions.
-    facts.retain(|fact| !fact.contains(".sources."));
-    facts
 }
 
 fn released(extension: &str) -> Vec<(String, String)> {

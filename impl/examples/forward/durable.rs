@@ -1,5 +1,0 @@
-//! Runs the example `durable` from the package `quorate-stores`, which has its database.
-
-fn main() -> std::process::ExitCode {
-    quorate_test_support::cargo::forward("quorate-stores", "durable")
-}
