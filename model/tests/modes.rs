@@ -124,3 +124,18 @@ fn the_default_check_ends_with_its_overall_result() {
         "{text}"
     );
 }
+
+#[test]
+fn a_pass_has_the_documented_fields_in_each_mode() {
+    let own = "--voters 2 --terms 1";
+    let (actors, stateright) = (format!("{own} --actors"), format!("{own} --stateright"));
+    for (line, place) in [(own, "/cluster"), ("single", ""), (&actors, ""), (&stateright, "")] {
+        let (code, report, text) = checked(line);
+        assert_eq!(code, 0, "{line}: {text}");
+        let result = report.pointer(place).unwrap();
+        for list in ["happened", "never_happened", "at_stake", "limits", "warnings"] {
+            assert!(result[list].is_array(), "{line} lacks {list}: {report}");
+        }
+        assert!(result["reduction_may_hide_violation"].is_boolean(), "{line}: {report}");
+    }
+}

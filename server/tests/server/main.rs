@@ -10,6 +10,7 @@ mod damage;
 mod differential;
 mod every_command;
 mod failover;
+mod for_programs;
 mod ghosts;
 mod healing;
 mod keyspace;
