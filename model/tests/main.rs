@@ -52,6 +52,7 @@ mod released;
 mod server;
 mod slices;
 mod sources;
+mod state_counts;
 mod stock_page;
 mod tables;
 mod verdicts;

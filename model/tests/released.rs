@@ -1,11 +1,11 @@
-//! The traces, scenarios, saved runs and exports of each release open whole.
+//! The traces, scenarios, saved runs, exports and failed steps of each release open whole.
 
 use std::path::{Path, PathBuf};
 
 use quorate_checker::server::members::TargetMembers;
 use quorate_checker::state_space::action::{Action, Fates};
 use quorate_lab::simulation::SimulationTrace;
-use quorate_model::explorer::{Regression, Replayed, TraceWalk};
+use quorate_model::explorer::{Regression, Replayed, TraceWalk, ViolationStory};
 use quorate_spec::NodeId;
 use serde_json::Value;
 
@@ -109,11 +109,61 @@ fn the_exports_of_each_release_open_with_all_their_steps() {
         ("0f7f4627/export", "ElectionSafety"),
         ("5ab64496/export", "ElectionSafety"),
         ("0eefb864/export", "ElectionSafety"),
+        ("548223e5/export", "ElectionSafety"),
     ] {
         let export: Value = read(&format!("{run}.json")).parse().unwrap();
         let steps = export["path"].as_array().unwrap().len() - 1;
         for name in [format!("{run}.json"), format!("{run}.itf.json")] {
             assert_eq!(opened(&name), (steps, broken.into()), "{name}");
         }
+    }
+}
+
+/// An inquiry and its reply have the form of a pre-vote, which the fingerprints and the numbers of steps include.
+#[test]
+fn the_runs_of_release_16_with_an_inquiry_in_flight_open_with_all_their_steps() {
+    let broken = "no inquiry is in flight beside a reply and a request";
+    assert_eq!(opened("548223e5/inquiry-saved.json"), (2, broken.into()));
+
+    let steps = |run: &Value| -> Vec<(Value, Value)> {
+        let path = run["path"].as_array().unwrap().iter();
+        path.map(|it| (it["state"]["fingerprint"].clone(), it["step"]["sentence"].clone()))
+            .collect()
+    };
+    let exported = steps(&read("548223e5/inquiry.json").parse().unwrap());
+    assert_eq!(exported.len(), 6);
+    for name in ["548223e5/inquiry.json", "548223e5/inquiry.itf.json"] {
+        assert_eq!(steps(&imported(&fixture(name))), exported, "{name}");
+    }
+}
+
+#[test]
+fn each_kind_of_failed_step_of_release_16_opens_from_its_file_and_from_json() {
+    for (name, input, broken) in [
+        ("start", "the node starts", "RestartRecovers"),
+        ("poll", "asks for the next request", "MessageTermPersisted"),
+        ("inquiry", "n3 sends n1 RemovalInquiry,", "VoteDurability"),
+        ("inquiry-reply", "RemovalInquiryReply { asked_in: t1, granted: false }", "VoteDurability"),
+        ("snapshot-copy", "SnapshotCopy(Snapshot { last: 3@t1", "VoteDurability"),
+        ("snapshot-lost", "SnapshotLost(3@t1)", "VoteDurability"),
+        ("committed", "3@t1 was committed by term 1", "VoteDurability"),
+        ("without-snapshot", "n1 lacks its snapshot, and n2 sends it", "VoteDurability"),
+        ("send-snapshot", "a snapshot up to entry 2 for n3", "AddedTermPersisted"),
+    ] {
+        let [story, from_json] = ["trace", "json"].map(|extension| {
+            let text = read(&format!("548223e5/violations/{name}.{extension}"));
+            ViolationStory::of_file(&text)
+                .unwrap()
+                .unwrap_or_else(|error| panic!("{name}: {error}"))
+        });
+        assert_eq!(story.step, from_json.step, "{name}");
+
+        let [_, failed] = story.inputs.last().unwrap();
+        assert!(failed.contains(input), "{name}: {failed}");
+        assert!(
+            story.broken.iter().any(|[claim, _]| claim == broken),
+            "{name}: {:?}",
+            story.broken
+        );
     }
 }

@@ -33,7 +33,8 @@ use crate::transport::forward::letter::Letter;
 const RELEASED: &str = concat!(
     include_str!("../../tests/samples/protocol-3.txt"),
     include_str!("../../tests/samples/protocol-4.txt"),
-    include_str!("../../tests/samples/protocol-5.txt")
+    include_str!("../../tests/samples/protocol-5.txt"),
+    include_str!("../../tests/samples/disguised-548223e5.txt")
 );
 const VERSION: u8 = 3;
 const LIMIT: usize = 1 << 20;
@@ -47,6 +48,7 @@ fn every_form_has_the_bytes_of_the_release() {
     let mut samples = Samples::default();
     samples.greetings();
     samples.packets();
+    samples.disguised();
     samples.transfers();
     samples.letters();
     samples.introductions();
@@ -112,11 +114,37 @@ impl Samples {
     }
 
     fn packet(&mut self, name: String, body: Body, records: Vec<Record>) {
-        let (packet, mut bytes) =
-            (Packet { envelope: sent(body), records, state: None }, Vec::new());
+        self.encoded(&name, Packet { envelope: sent(body), records, state: None });
+    }
+
+    fn encoded(&mut self, name: &str, packet: Packet) {
+        let mut bytes = Vec::new();
         codec::encode(&packet, LIMIT, &mut bytes).expect("the packet is short");
         assert_eq!(codec::decode(&bytes, LIMIT), Ok(packet));
         self.add(format!("packet/{name}"), &bytes);
+    }
+
+    /// Three messages travel in the form of another, with `u64::MAX` as their round.
+    fn disguised(&mut self) {
+        let round = Instant(u64::MAX);
+        let inquiry = Body::PreVote { last: EntryId::ZERO, round };
+        let reply = Body::PreVoteReply { asked_in: Term(3), round, granted: true };
+        let snapshot = Snapshot::new(id(4, 300), members());
+        let copy = Message { term: Term(5), ..quorate_spec::lost_snapshot::copy(snapshot) };
+        let envelope = |message| Envelope { from: NodeId(1), to: NodeId(2), message };
+        self.frame("SnapshotCopy", FrameKind::Finish, &envelope(copy.clone()));
+
+        for (name, message, state) in [
+            ("RemovalInquiry", Message::new(Term(5), inquiry), None),
+            ("RemovalInquiryReply", Message::new(Term(5), reply), None),
+            ("SnapshotCopy", copy, Some(b"state".to_vec().into())),
+        ] {
+            let quorate_spec::MessageView::Added(meaning) = message.view() else {
+                panic!("{name} is taken for the message whose form it has");
+            };
+            assert_eq!(variant(&meaning), name);
+            self.encoded(name, Packet { envelope: envelope(message), records: Vec::new(), state });
+        }
     }
 
     fn transfers(&mut self) {
