@@ -1,8 +1,7 @@
-//! Nodes of two versions in one cluster. `.ci/rolling-upgrade` builds each released program, and names
+//! Nodes of two versions in one cluster. `.ci/rolling-upgrade` builds the last release's program, and names
 //! it in `QUORATE_PREVIOUS`.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::client::{Client, request};
 use crate::client_kinds::{
@@ -25,7 +24,6 @@ fn released() -> Option<PathBuf> {
 /// The node then verifies its steps, so the monitor meets the messages and the data of a release.
 fn replace(cluster: &mut Cluster, id: u64, program: &Path) {
     cluster.stop(id);
-    // Release 2 would refuse the flag, but ignores the variable.
     cluster.set_shell(id, "export QUORATE_VERIFY=true");
     cluster.use_program(id, program);
     cluster.start(id);
@@ -47,11 +45,9 @@ fn exercise(cluster: &Cluster, ids: &[u64]) {
                 ),
                 ("SET short 1 PX 1", "+OK\r\n"),
             ]);
-            if cluster.status(*id)["level"].as_u64() >= Some(2) {
-                client.check(&[(&format!("HSET hash n {id}"), ":")]);
-                let sum = client.eval("return redis.call('HINCRBY', KEYS[1], 'n', 1)", "1 hash");
-                assert_eq!(sum, format!(":{}\r\n", id + 1));
-            }
+            client.check(&[(&format!("HSET hash n {id}"), ":")]);
+            let sum = client.eval("return redis.call('HINCRBY', KEYS[1], 'n', 1)", "1 hash");
+            assert_eq!(sum, format!(":{}\r\n", id + 1));
             assert_eq!(client.call(&format!("SET long {id}{long}")), "+OK\r\n");
             assert!(client.call("GET long") == format!("$200001\r\n{id}{long}\r\n"));
             eventually("the key ends", || (client.call("EXISTS short") == ":0\r\n").then_some(()));
@@ -73,10 +69,6 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     let load = Load::start(3, [1, 2, 3].map(|id| cluster.port(id)).into());
     replace(&mut cluster, 1, new);
     exercise(&cluster, &[1, 2, 3]);
-    // A release that rejects the field of this flag answers only with a status code, which needs an explanation.
-    let refused = cluster.quorate(3, &["members", "remove", "99", "--even-if-writes-stop"]);
-    let refused = refused.expect_err("there is no such member");
-    assert_eq!(refused.contains("422 Unprocessable"), refused.contains("is too old"), "{refused}");
     replace(&mut cluster, 2, new);
     exercise(&cluster, &[3, 2, 1]);
 
@@ -95,11 +87,7 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     replace(&mut cluster, 2, released);
     exercise(&cluster, &[1, 2, 4]);
     replace(&mut cluster, 2, new);
-    if old_level == 0 {
-        newer_commands_are_refused(&cluster);
-    }
-    let published = if old_level < 3 { "-TRYAGAIN" } else { ":0" };
-    Client::new(cluster.port(2)).check(&[("PUBLISH a b", published)]);
+    Client::new(cluster.port(2)).check(&[("PUBLISH a b", ":0")]);
     assert_eq!(cluster.status(2)["level"], old_level);
     replace(&mut cluster, 4, new);
     [1, 2, 4].into_iter().for_each(|id| cluster.wait_for_level(id));
@@ -146,11 +134,6 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
 #[test]
 fn a_rolling_upgrade_serves_each_kind_of_client() {
     let Some(released) = released() else { return };
-    let help = Command::new(&released).args(["serve", "--help"]).output().unwrap().stdout;
-    if !String::from_utf8_lossy(&help).contains("--sentinel") {
-        println!("this release has no port for Sentinel");
-        return;
-    }
     let mut nodes = Sentinels::start_with(&released, "");
     let mut asked = ask_all_but_the_replicas(&nodes, 3, 10);
 
@@ -172,8 +155,6 @@ fn a_rolling_upgrade_serves_each_kind_of_client() {
 
 /// Machine 2 asks the new node. The old node must treat it as it treats a machine that has asked itself.
 fn an_old_node_hears_of_sentinel_clients(nodes: &Sentinels, new: u64, old: u64) {
-    // Release 5 listens only while it leads.
-    nodes.cluster.operate(new, &["transfer", &old.to_string()]);
     Client::from_machine(2, nodes.ports[new as usize - 1]).call("SENTINEL REPLICAS shop");
     // Machine 1 has asked each node for the replicas.
     eventually("the old node shows both readers one role", || {
@@ -207,22 +188,8 @@ fn no_command_stops_an_old_node(released: &Path) {
     every_command::send_all(&cluster, 2);
 }
 
-/// Release 2 reports no level, and knows only level 0.
 fn known_level(cluster: &Cluster, id: u64) -> u64 {
-    cluster.status(id)["known_level"].as_u64().unwrap_or(0)
-}
-
-fn newer_commands_are_refused(cluster: &Cluster) {
-    Client::new(cluster.port(2))
-        .check(&[("EXPIRE n 9 GT", "-TRYAGAIN nothing was changed: this command needs")]);
-    for command in ["HSET h a 1", "EVAL return(1) 0", "WATCH n", "FLUSHALL", "SELECT 1\r\nSET a 1"]
-    {
-        let mut client = Client::new(cluster.port(2));
-        client.send(format!("{command}\r\n"));
-        let reply = command.lines().map(|_| client.reply()).last().unwrap_or_default();
-        assert!(reply.contains("needs all nodes to be upgraded"), "{command}: {reply}");
-    }
-    Client::new(cluster.port(2)).check(&[("TYPE n\r\nKEYS n", "+string\r\n*1\r\n")]);
+    cluster.status(id)["known_level"].as_u64().expect("the node names its level")
 }
 
 /// An old program is not added, and stops if it is a member. It leaves its directory unharmed.
