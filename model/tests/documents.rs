@@ -14,6 +14,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use quorate_test_support::manual;
+
 /// The last line of a command that waits for its end.
 const WAITS: &str = "Press Ctrl-C to stop.";
 
@@ -206,9 +208,9 @@ fn is_run_by_server_tests(page: &Path) -> bool {
 }
 
 fn documents() -> Vec<PathBuf> {
-    let mut pages = pages_below(&root().join("docs"));
+    let mut pages = pages_below(&manual::root().join("docs"));
     pages.retain(|page| !is_run_by_server_tests(page));
-    pages.push(root().join("README.md"));
+    pages.push(manual::root().join("README.md"));
     pages
 }
 
@@ -239,7 +241,11 @@ fn every_command_prints_what_its_document_shows() {
             assert!(same, "{path} shows for {command}:\n{shown}\nIt is now:\n{printed}");
         }
     }
-    assert_eq!(ran, COMMANDS, "if you have added or removed a command, change COMMANDS");
+    if manual::of_last_release().is_some() {
+        assert!(ran > 0, "the last release's pages are missing");
+    } else {
+        assert_eq!(ran, COMMANDS, "if you have added or removed a command, change COMMANDS");
+    }
 }
 
 #[test]

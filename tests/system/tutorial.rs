@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 
+use quorate_test_support::manual;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 
@@ -36,12 +37,14 @@ fn the_page_shows_the_example() {
 
 #[tokio::test]
 async fn the_notes_survive_a_killed_leader_and_a_restart() {
-    let program = env!("CARGO_BIN_EXE_notes");
+    let released = manual::of_last_release().map(|folder| folder.join("notes"));
+    let program = released.unwrap_or_else(|| env!("CARGO_BIN_EXE_notes").into());
     let folder = TempDir::new().unwrap();
     fs::create_dir_all(folder.path().join("target/debug")).unwrap();
     symlink(program, folder.path().join("target/debug/notes")).unwrap();
 
-    let examples = examples(PAGE);
+    let examples =
+        examples(&fs::read_to_string(manual::root().join("docs/embed/tutorial.md")).unwrap());
     let script: Vec<_> = examples.iter().map(|it| format!("{}\necho ---\n", it.command)).collect();
     assert!(script.concat().contains("kill -9"), "the page kills no node");
     // No other test has this process id at the same time.

@@ -25,7 +25,8 @@ const KUBECTL_EXEC: &str = r#"kubectl() ( source "$2.variables" && until [ "$1" 
 #[test]
 fn the_page_founds_a_cluster_replaces_a_lost_pod_and_grows() {
     let Some(mut pods) = Pods::new() else { return };
-    let page = examples(&read("docs/operate/kubernetes.md"));
+    let page = quorate_test_support::manual::root().join("docs/operate/kubernetes.md");
+    let page = examples(&fs::read_to_string(page).unwrap());
     let backup = page.iter().position(|it| it.command.contains("quorate backup")).unwrap();
     page[..backup].iter().for_each(|example| pods.kubectl(example));
     assert_eq!(pods.redis(2, &["set", "colour", "blue"]), "OK");

@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, ExitStatus};
 
+use quorate_test_support::manual;
 use tempfile::TempDir;
 
 use crate::cluster::{Process, QUORATE, eventually, has, has_openssl_3};
@@ -66,6 +67,9 @@ fn every_command_for_operators_does_what_its_page_says() {
         page.split('`').filter(|word| word.starts_with("quorate_") && !word.contains("::"));
     for metric in metrics.map(|metric| metric.split('{').next().unwrap_or(metric)) {
         assert!(printed.contains(&format!("\n{metric}")), "no node has the metric {metric}");
+    }
+    if manual::of_last_release().is_some() {
+        return;
     }
     let help = Command::new(QUORATE).arg("help").output().expect("the program runs").stdout;
     let help = String::from_utf8(help).expect("it prints text");
@@ -125,11 +129,15 @@ fn the_manual_has_a_section_for_each_admin_route() {
 }
 
 fn docs() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs")
+    manual::root().join("docs")
 }
 
 fn read(page: &str) -> String {
-    fs::read_to_string(docs().join(page)).expect("the page exists")
+    let path = docs().join(page);
+    if manual::of_last_release().is_some() && !path.exists() {
+        return String::new();
+    }
+    fs::read_to_string(path).expect("the page exists")
 }
 
 impl Machines {
@@ -193,7 +201,7 @@ impl Machines {
 
     /// Runs a command until it succeeds, because the nodes may just be starting. Then it has to print what
     /// the page shows. Only the table of all nodes may need some time for that.
-    fn finish(&self, example: &Example) -> String {
+    fn finish(&mut self, example: &Example) -> String {
         let machine = u64::from(!self.nodes.contains_key(&0));
         let shown = self.local(&example.output, machine);
         let mut last = String::new();
@@ -205,6 +213,7 @@ impl Machines {
                 println!("{all}");
                 last = all;
             }
+            self.assert_accepted(output.status);
             if !output.status.success() || printed.starts_with("(error)") {
                 return None;
             }
@@ -212,6 +221,15 @@ impl Machines {
             assert!(as_shown || shown.starts_with(' '), "the page shows:\n{shown}");
             as_shown.then_some(printed)
         })
+    }
+
+    /// Fails at once if the command or a node has refused its settings, because no retry repairs that.
+    fn assert_accepted(&mut self, command: ExitStatus) {
+        assert_ne!(command.code(), Some(2), "the command is refused");
+        for (machine, node) in &mut self.nodes {
+            let ended = node.0.try_wait().expect("it is our process");
+            assert_ne!(ended.and_then(|it| it.code()), Some(2), "machine {machine} does not start");
+        }
     }
 
     /// The command, for a shell on this machine.
@@ -270,7 +288,8 @@ impl Machines {
             return ports.into_iter().fold(text.to_owned(), port);
         }
         let folder = self.folder.path().join(machine.to_string());
-        text.replace("10.0.0.", &self.network)
+        let network = if manual::of_last_release().is_some() { "10.0.0." } else { &self.network };
+        text.replace("10.0.0.", network)
             .replace("127.0.0.1", &format!("{}{machine}", self.network))
             .replace("/var/lib", &folder.display().to_string())
     }
