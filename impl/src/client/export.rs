@@ -17,7 +17,7 @@ pub enum ExportError {
     /// The node could not serve the read that comes first, or it has stopped.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The state machine or the disk has failed. The node goes on.
+    /// The state machine or the disk has failed, or the file must not be replaced. The node goes on.
     #[error("cannot export to {}: {source}", .file.display())]
     #[non_exhaustive]
     Write {
@@ -36,7 +36,9 @@ impl Handle {
     /// The export contains all that a [read](Handle::read) at this `level` would see. With
     /// [`ReadLevel::Stale`], a node needs no quorum for it.
     ///
-    /// The file gets its name only when it is complete. It may replace an earlier export, but no other data.
+    /// The file gets its name only when it is complete. It may replace an export of an earlier state, but
+    /// neither a newer export nor any other data. The call removes the `.part` files that dead exports to this
+    /// name have left.
     /// A node writes one export at a time. Dropping the future cancels the export.
     ///
     /// # Errors

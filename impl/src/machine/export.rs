@@ -199,13 +199,45 @@ pub(super) fn save(
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     is_wanted: impl Fn() -> bool,
 ) -> io::Result<()> {
-    refuse_other_file(path)?;
+    refuse_loss(path, head.last)?;
 
     let mut draft = PartialFile::create(path, is_wanted)?;
     draft.write_all(&head.to_bytes())?;
     let (hash, _) = HashedState::new(head, &mut draft).take(write)?;
     draft.write_all(hash.as_bytes())?;
-    draft.finish()
+    // Another node may have exported to the same name meanwhile.
+    draft.finish(|| refuse_loss(path, head.last))
+}
+
+/// Fails unless the state after `last` may replace what is at this path.
+fn refuse_loss(path: &Path, last: EntryId) -> io::Result<()> {
+    refuse_other_file(path)?;
+
+    let newer = match newer_export(path, last) {
+        // A damaged export restores nothing.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        newer => newer?,
+    };
+    let Some(newer) = newer else { return Ok(()) };
+
+    let why = format!(
+        "it has the state after entry {} of term {}, and this node has only entry {} of term {}. \
+         The node lags, or the file is from another cluster. Keep the file, and export at another \
+         node or to another name",
+        newer.index, newer.term, last.index, last.term
+    );
+    Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
+}
+
+/// The last entry of the export at this path, unless `last` can follow that entry.
+fn newer_export(path: &Path, last: EntryId) -> io::Result<Option<EntryId>> {
+    let export = ExportReader::open(path)?;
+    let found = export.head.last;
+    if found.index <= last.index && found.term <= last.term {
+        return Ok(None);
+    }
+    export.copy(&mut io::sink()).map(|_| Some(found))
 }
 
 /// A wrong path must not replace the store or a file of the node.

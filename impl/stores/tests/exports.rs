@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
 
 use quorate::{Command, ExportError, ReadLevel, Response, StateMachine, TcpNode};
 
@@ -161,13 +162,16 @@ async fn scripted(writers: Vec<Writer>) -> (Place, TcpNode) {
     (place, node.expect("the node opens"))
 }
 
+fn sound() -> Writer {
+    Box::new(|out| out.write_all(b"state"))
+}
+
 fn files(place: &Place) -> usize {
     fs::read_dir(place.path("")).expect("the folder exists").count()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_export_leaves_the_earlier_one_and_the_node_goes_on() {
-    let sound = || Box::new(|out: &mut dyn Write| out.write_all(b"state")) as Writer;
     let fails: Writer =
         Box::new(|out| out.write_all(b"half").and(Err(io::Error::other("no room"))));
     let panics: Writer = Box::new(|_| panic!("planted"));
@@ -204,7 +208,7 @@ async fn an_endless_export_delays_no_write_and_ends_with_its_caller_or_its_node(
             begun.send(()).expect("the test waits");
             loop {
                 out.write_all(&[0; 4096])?;
-                std::thread::sleep(std::time::Duration::from_millis(1));
+                std::thread::sleep(Duration::from_millis(1));
             }
         }) as Writer
     };
@@ -223,4 +227,75 @@ async fn an_endless_export_delays_no_write_and_ends_with_its_caller_or_its_node(
     let outcome = second.await.expect("the task ends");
     assert!(matches!(outcome, Err(ExportError::Read(_))), "{outcome:?}");
     assert_eq!(files(&place), 1, "only the directory is left");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_state_never_replaces_an_export_and_a_newer_one_does() {
+    let place = Place::new("shop", 2);
+    let open = async |id| {
+        place.try_open((id, builder(id)), Journal::default()).await.expect("the node opens")
+    };
+    let file = place.path("export");
+    let (one, two) = (open(1).await, open(2).await);
+    let mut saved = Vec::new();
+    for line in ["first", "second"] {
+        propose(&one, line).await;
+        read(&one).await;
+        // The same state may be exported twice.
+        for _ in 0..2 {
+            one.handle().export(ReadLevel::Stale, &file).await.expect("the state is no older");
+        }
+        saved = fs::read(&file).expect("it exists");
+        assert!(saved.windows(line.len()).any(|it| it == line.as_bytes()));
+    }
+    tokio::join!(one.shutdown(), two.shutdown());
+
+    // The survivor knows of no commit. Its stale read may also wait or fail.
+    let survivor = open(1).await;
+    let export = survivor.handle().export(ReadLevel::Stale, &file);
+    let outcome = tokio::time::timeout(Duration::from_millis(500), export).await;
+    assert!(!matches!(outcome, Ok(Ok(_))), "{outcome:?}");
+
+    let (_place, empty) = scripted(vec![sound(), sound()]).await;
+    read(&empty).await;
+    let error = empty.handle().export(ReadLevel::Stale, &file).await.expect_err("it is empty");
+    assert!(error.to_string().contains("Keep the file"), "{error}");
+    assert_eq!(fs::read(&file).expect("it exists"), saved);
+
+    fs::write(&file, &saved[..saved.len() - 1]).expect("there is room");
+    empty.handle().export(ReadLevel::Stale, &file).await.expect("a damaged export is worthless");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_removes_dead_parts_and_neither_a_live_one_nor_another_file() {
+    let ((begun, begins), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+    let slow: Writer = Box::new(move |out| {
+        begun.send(()).expect("the test waits");
+        released.recv().expect("the test goes on");
+        out.write_all(b"slow")
+    });
+    let ((_first, lagging), (_second, ahead)) =
+        (scripted(vec![slow]).await, scripted(vec![sound()]).await);
+    let backups = Place::new("backups", 0);
+    let (handle, file) = (lagging.handle().clone(), backups.path("export"));
+    let live = tokio::spawn(async move { handle.export(ReadLevel::Stale, file).await });
+    eventually("the export begins", || begins.try_recv().ok()).await;
+
+    let dead = ["export.00000000deadbeef.part", "export.aB3dEf6hIj9lMn2p.part"];
+    let foreign = ["export.part", "export.mine.part", "export.2.00000000deadbeef.part"];
+    for name in dead.iter().chain(&foreign) {
+        fs::write(backups.path(name), "data").expect("there is room");
+    }
+    propose(&ahead, "line").await;
+    ahead.handle().export(ReadLevel::Stale, backups.path("export")).await.expect("there is room");
+    assert!(dead.iter().all(|name| !backups.path(name).exists()));
+    assert_eq!(files(&backups), foreign.len() + 2, "the export and the live part");
+
+    // The slow export has the older state, and ends last.
+    let newer = fs::read(backups.path("export")).expect("it exists");
+    release.send(()).expect("the export waits");
+    let error = live.await.expect("the task ends").expect_err("the file is newer by now");
+    assert!(error.to_string().contains("Keep the file"), "{error}");
+    assert_eq!(fs::read(backups.path("export")).expect("it exists"), newer);
+    assert_eq!(files(&backups), foreign.len() + 1);
 }
