@@ -69,7 +69,7 @@ impl KeyValueServer {
         let advertised = startup.advertised(ports.client_address);
         let sentinel = sentinel_port(ports.sentinels.as_ref(), options, &advertised)?;
         let proposals = startup.execute_commands(&opened, sentinel.clone());
-        startup.share_addresses(&opened, &proposals, remembered);
+        startup.import_addresses(&opened, remembered);
 
         let admin = startup.run_admin(&opened.node, &proposals, advertised);
         started.send_replace(Some(admin));
@@ -329,15 +329,9 @@ impl<'a> Startup<'a> {
         serve::start(parts, self.options, &mut self.tasks)
     }
 
-    fn share_addresses(
-        &mut self,
-        opened: &OpenedNode,
-        proposals: &Arc<Proposals>,
-        remembered: Vec<MemberAddress>,
-    ) {
+    fn import_addresses(&mut self, opened: &OpenedNode, remembered: Vec<MemberAddress>) {
         let network = Arc::clone(opened.node.network());
         self.tasks.spawn(addresses::import(remembered, opened.store.clone(), network));
-        self.tasks.spawn(addresses::announce(Arc::clone(proposals), self.peer_address.clone()));
     }
 
     /// Creates the admin interface, and starts its tasks.

@@ -52,6 +52,8 @@ pub struct Handle {
     pub(crate) reads: ReadPath,
     pub(crate) view: watch::Receiver<ReadView>,
     pub(crate) level: watch::Receiver<ClusterLevel>,
+    /// The newest level that this program knows.
+    pub(crate) known_level: ClusterLevel,
     pub(crate) unfinished: watch::Receiver<UnfinishedCommands>,
     pub(crate) abandoned: AbandonedCommands,
     pub(crate) preferred: PreferredLeaders,

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::handle::Handle;
 use crate::driver::control::Control;
+use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::machine::sessions;
@@ -35,9 +36,26 @@ struct LevelRaiser {
     forwarder: Option<Forwarder>,
 }
 
+impl Handle {
+    /// Raises the cluster's [level](Handle::level) to the one that this program knows, without asking the members.
+    ///
+    /// The leader does this by itself once all members have answered. Call it in a new cluster that should not
+    /// wait for a founder which is down. **A member whose program is older stops until you upgrade it.**
+    ///
+    /// # Errors
+    /// As for [`Handle::propose`]. You can retry after any error.
+    pub async fn raise_level(&self) -> Result<(), ProposeError> {
+        self.send_to_leader(sessions::rise(self.wanted_level()), None).await.map(drop)
+    }
+
+    fn wanted_level(&self) -> ClusterLevel {
+        self.known_level.wanted(self.typed.is_some())
+    }
+}
+
 /// Starts the task, unless the cluster is at the level that the program wants. The task ends with the node.
-pub(crate) fn start(handle: &Handle, known: ClusterLevel) {
-    let known = known.wanted(handle.typed.is_some());
+pub(crate) fn start(handle: &Handle) {
+    let known = handle.wanted_level();
     if handle.level.borrow().covers(known) {
         return;
     }

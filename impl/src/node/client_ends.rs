@@ -89,6 +89,7 @@ impl ClientEnds {
             reads: self.reads,
             view: driver.view.subscribe(),
             level,
+            known_level: known,
             unfinished,
             abandoned,
             preferred: self.preferred,
@@ -108,7 +109,7 @@ impl ClientEnds {
         };
 
         abandoned::start(&handle, given_up, driver.limits.forward_patience);
-        raise_level::start(&handle, known);
+        raise_level::start(&handle);
         membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
         handle
     }

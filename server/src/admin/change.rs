@@ -11,8 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::nodes::AdminRequest;
 use super::report::{Leader, MembersRequest, Membership, NodeReport, Readmission, TransferRequest};
 use super::{Admin, PATIENCE, Refused, numbers};
-use crate::serve::{addresses, options};
-use crate::store::operation::StoreOperation;
+use crate::serve::options;
 
 /// The pause between two questions to a new member.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -30,14 +29,6 @@ impl Admin {
         }
         if !request.even_if_writes_stop {
             self.check_succession(request).await?;
-        }
-
-        if addresses::are_logged(&self.node) && !request.add.is_empty() {
-            let added = request.add.iter().map(|(id, address)| StoreOperation::SetNode {
-                id: *id,
-                address: Some(address.trim()),
-            });
-            self.proposals.write(added.collect()).await.map_err(Refused::unavailable)?;
         }
 
         let after = self.node.change(&change).await?;

@@ -21,7 +21,7 @@ use super::report::{Restored, SnapshotTaken};
 use super::stream::{self, PieceReader, STALL};
 use super::{Admin, Refused};
 use crate::serve::metrics::DiskUse;
-use crate::serve::proposals::{Caller, NOT_UPGRADED, Proposals, Unanswered};
+use crate::serve::proposals::{Caller, Proposals, Unanswered};
 use crate::store::backup::{self, BackupItem};
 use crate::store::operation::StoreOperation;
 use crate::store::part::KeyPart;
@@ -78,13 +78,16 @@ pub(super) async fn restore(
     Ok(Json(Restored { keys: keys? }))
 }
 
-/// Returns the number of keys.
+/// Returns the number of keys that were restored.
 async fn load(admin: &Admin, backup: PieceReader, overwrite: bool) -> Result<u64, Refused> {
     let _turn = admin.transfer_turn()?;
     let proposals = &admin.proposals;
-    if proposals.level(&Caller::server()).await.map_err(Refused::unavailable)? == 0 {
-        return Err(Refused::conflict(
-            "nothing was restored, because a member is down or runs an older version: start or upgrade it",
+
+    // Before level 4, a key that has expired in the backup would remove a live key of its name.
+    let level = proposals.learn_level(&Caller::server()).await.map_err(Refused::unavailable)?;
+    if overwrite && level < 4 {
+        return Err(not_restored(
+            "--overwrite needs all members to be upgraded. Start, upgrade or remove the others",
         ));
     }
 
@@ -92,11 +95,11 @@ async fn load(admin: &Admin, backup: PieceReader, overwrite: bool) -> Result<u64
     let mut open = OpenRestore(Some((Arc::clone(proposals), id)));
 
     step(proposals, id, RestoreStep::Begin { overwrite }).await?;
-    let keys = stage_all(proposals, id, backup).await?;
-    step(proposals, id, RestoreStep::Finish { overwrite }).await?;
+    let staged = stage_all(proposals, id, backup).await?;
+    let restored = step(proposals, id, RestoreStep::Finish { overwrite }).await?;
 
     open.0 = None;
-    Ok(keys)
+    Ok(restored.unwrap_or(staged))
 }
 
 /// Has every node keep all keys of the backup aside, and returns their number.
@@ -188,12 +191,20 @@ async fn settle(sent: &mut JoinSet<Result<(), Refused>>, most: usize) -> Result<
     Ok(())
 }
 
-async fn step(proposals: &Proposals, id: u64, step: RestoreStep<'_>) -> Result<(), Refused> {
+/// Returns the number of keys that the step has restored, if the store counts them.
+async fn step(
+    proposals: &Proposals,
+    id: u64,
+    step: RestoreStep<'_>,
+) -> Result<Option<u64>, Refused> {
     let is_last = matches!(step, RestoreStep::Finish { .. });
     let caller = Caller { patience: PATIENCE, ..Caller::server() };
 
     match proposals.log(vec![StoreOperation::Restore { id, step }], &caller).await {
-        Ok(reply) if reply.starts_with(b"+") => Ok(()),
+        Ok(reply) if reply.starts_with(b"+") => Ok(None),
+        Ok(reply) if reply.starts_with(b":") => {
+            Ok(String::from_utf8_lossy(&reply[1..]).trim_end().parse().ok())
+        }
         Ok(reply) if reply.starts_with(b"-OOM") => {
             Err(not_restored("the keys do not fit into --max-memory"))
         }
@@ -204,9 +215,6 @@ async fn step(proposals: &Proposals, id: u64, step: RestoreStep<'_>) -> Result<(
         Err(Unanswered::Unknown(_)) if is_last => Err(Refused::unavailable(
             "either all keys or none were restored: look at `quorate status`",
         )),
-        Err(Unanswered::Refused(NOT_UPGRADED)) => {
-            Err(not_restored("hashes and further databases need all nodes to be upgraded"))
-        }
         Err(_) => Err(Refused::unavailable("nothing was restored: look at `quorate status`")),
     }
 }

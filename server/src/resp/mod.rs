@@ -38,6 +38,12 @@ impl RespReplies {
         reply.bytes
     }
 
+    /// The reply of a transaction that this error has discarded.
+    pub(crate) fn of_abort(error: &str) -> Vec<u8> {
+        let why = error.trim_start_matches("ERR ");
+        RespReplies::of_error(&format!("EXECABORT Transaction discarded because of: {why}"))
+    }
+
     pub(crate) fn ok(&mut self) {
         self.bytes.extend_from_slice(b"+OK\r\n");
     }
@@ -58,9 +64,14 @@ impl RespReplies {
 
     pub(crate) fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
-        self.line('$', bytes.len());
-        self.bytes.reserve(bytes.len() + 2);
-        self.bytes.extend_from_slice(bytes);
+        self.bulk_with(bytes.len(), |out| out.extend_from_slice(bytes));
+    }
+
+    /// A string of so many bytes, which `append` adds.
+    pub(crate) fn bulk_with(&mut self, length: usize, append: impl FnOnce(&mut Vec<u8>)) {
+        self.line('$', length);
+        self.bytes.reserve(length + 2);
+        append(&mut self.bytes);
         self.bytes.extend_from_slice(b"\r\n");
     }
 

@@ -6,7 +6,7 @@ use serde_bytes::Bytes;
 
 use super::forecast::ScriptForecast;
 use super::job::{OwnedWatch, unchanged};
-use super::{ScriptEnd, ScriptEngine, ScriptInput, exceeded};
+use super::{NOT_COMPILED, ScriptEnd, ScriptEngine, ScriptInput, exceeded};
 use crate::commands::table::CommandGroup;
 use crate::commands::{self, ParsedCommand, ScriptCommand};
 use crate::resp::request::LONGEST_REQUEST;
@@ -76,7 +76,7 @@ impl<'a> CallLog<'a> {
             return (None, self.missed);
         }
 
-        let batch = entry::calls(self.time, is_late && self.level >= 3, self.count, &self.calls);
+        let batch = entry::calls(self.time, is_late, self.count, &self.calls);
         (Some(batch), self.missed)
     }
 
@@ -104,7 +104,7 @@ impl<'a> CallLog<'a> {
         self.work = to.work;
     }
 
-    /// Adds a call that fails if one of these keys has ended before the entry. Nodes of level 2 know it too.
+    /// Adds a call that fails if one of these keys has ended before the entry.
     pub(super) fn guard_ends(&mut self) {
         let mut guarded = Vec::new();
         for (database, key) in &self.ending {
@@ -130,28 +130,34 @@ impl<'a> CallLog<'a> {
         &mut self,
         database: &mut u8,
         protocol: RespVersion,
-        operation: StoreOperation<'_>,
+        mut operation: StoreOperation<'_>,
     ) -> ScriptEnd {
         if self.level < operation.level() {
             return Err(CALL_NOT_UPGRADED.into());
         }
 
-        if let Some((key, is_relative)) = operation.new_end() {
-            let moves_with_entry = is_relative && self.level >= 3;
-            if !moves_with_entry {
-                self.ending.insert((*database, key.to_vec()));
-            }
+        if let Some((key, is_relative)) = operation.new_end()
+            && !is_relative
+        {
+            self.ending.insert((*database, key.to_vec()));
         }
 
         let mut room = |length| length <= LONGEST_REPLY;
         let mut run = BatchRun::new(protocol, *database, self.time, &mut room);
         run.work = self.work;
         run.level = self.level;
+        if let StoreOperation::RandomName(seed) = &mut operation {
+            *seed = self.data.seed_for_script(*seed, &mut run);
+        }
+
         let seen = match self.data.call(self.limit, &operation, &mut run) {
             Ok(seen) => seen,
             Err(OUT_OF_MEMORY) => return Err(exceeded("it adds more than 64 MiB of data")),
             Err(_) => return Err(exceeded("it visits or copies too much data")),
         };
+        if let Some(limit) = run.passed_limit {
+            return Err(exceeded(limit.trim_start_matches("ERR ")));
+        }
 
         let call = ScriptCall { database: *database, protocol, operation, seen };
         self.calls = postcard::to_extend(&call, std::mem::take(&mut self.calls))
@@ -194,23 +200,30 @@ impl<'a> CallLog<'a> {
             return Ok(RespReplies::of_error("NOSCRIPT No matching script. Please use EVAL."));
         };
 
-        let (body, is_read_only) = without_shebang(source)?;
+        let (body, is_read_only) = match without_shebang(source) {
+            Ok(parts) => parts,
+            Err(error) => return Ok(RespReplies::of_error(&error)),
+        };
         let run = ScriptInput { digest: &digest, source: Bytes::new(body), inputs, protocol };
         let may_write = may_write && !is_read_only;
         let confirmed = forecast.and_then(|it| self.confirm(it, &digest, database, may_write));
-        let reply = match confirmed {
-            Some(reply) => reply,
+        let end = match confirmed {
+            Some(reply) => Ok(reply),
             None => engine.run(&run, &mut |protocol, words| {
                 self.answer(&mut database, protocol, words, may_write)
-            })?,
+            }),
+        };
+        let reply = match end {
+            // As in Redis, this error does not abort a transaction, and the script is not stored.
+            Err(error) if error.starts_with(NOT_COMPILED) => {
+                return Ok(RespReplies::of_error(&error));
+            }
+            end => end?,
         };
 
-        if is_load && self.level >= 3 {
-            let pinned = self.call(&mut database, protocol, StoreOperation::PinScript(script))?;
-            if pinned.starts_with(b"-") {
-                return Ok(pinned);
-            }
-        } else if is_load || known.is_none() {
+        if is_load {
+            self.call(&mut database, protocol, StoreOperation::PinScript(script))?;
+        } else if known.is_none() {
             self.call(&mut database, protocol, StoreOperation::LoadScript(script))?;
         }
 

@@ -14,8 +14,6 @@ use crate::store::entry::ClusterMillis;
 use crate::store::execution::WORK;
 use crate::store::operation::{StoreOperation, WatchedKey};
 
-/// From this level on, the log may contain the calls of scripts.
-const SCRIPT_LEVEL: u32 = 2;
 /// The most bytes by which a job may let the data grow.
 const MOST_GROWTH: u64 = 64 << 20;
 /// A transaction begins no further script after this time.
@@ -101,15 +99,6 @@ impl ScriptJob {
         commands::known(&self.requests).next().is_some_and(|first| first.command.name == "MULTI")
     }
 
-    /// The level that the job needs. What its scripts call shows only when they run.
-    pub(crate) fn level(&self) -> u32 {
-        let levels = commands::known(&self.requests).filter_map(|request| match request.parsed {
-            ParsedCommand::Store(operation) => Some(operation.level()),
-            ParsedCommand::Script(_) | ParsedCommand::Connection | ParsedCommand::Wrong(_) => None,
-        });
-        levels.fold(SCRIPT_LEVEL, u32::max)
-    }
-
     /// Drops all requests but the first.
     pub(crate) fn keep_first(&mut self) {
         let length = commands::known(&self.requests).next().map_or(0, |first| first.length);
@@ -128,6 +117,7 @@ impl ScriptJob {
             return (replies.bytes, 0);
         }
 
+        let start = log.checkpoint();
         let mut runner = JobRunner {
             log,
             engine,
@@ -156,12 +146,17 @@ impl ScriptJob {
                 reply
             };
 
+            let reply = reply.and_then(|reply| match replies.bytes.len() + reply.len() {
+                ..=LONGEST_REPLY => Ok(reply),
+                _ => Err(REPLY_TOO_LONG.to_owned()),
+            });
             let is_failed = reply.is_err();
             match reply {
-                Ok(reply) if replies.bytes.len() + reply.len() > LONGEST_REPLY => {
-                    replies.error(REPLY_TOO_LONG)
-                }
                 Ok(reply) => replies.bytes.extend(reply),
+                Err(error) if self.transaction.is_some() => {
+                    runner.log.roll_back(start);
+                    return (RespReplies::of_abort(&error), 0);
+                }
                 Err(error) => {
                     runner.log.roll_back(before);
                     replies.error(&error);

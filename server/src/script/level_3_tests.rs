@@ -6,7 +6,7 @@ use quorate::StateMachine;
 
 use super::job::AttemptTerms;
 use super::tests::{apply, attempt_on, plain, reserve_for, snapshot_of, stamped_at};
-use crate::store::effects::{CONFLICT, DEFERRED};
+use crate::store::effects::DEFERRED;
 use crate::store::inbox::Inbox;
 use crate::store::replay::EXPIRED;
 use crate::store::subscribers::TopicKind;
@@ -51,9 +51,8 @@ fn a_time_to_live_starts_when_the_script_takes_effect() {
 }
 
 #[test]
-fn at_level_2_a_lock_that_has_ended_before_its_entry_is_not_granted() {
+fn at_level_2_a_time_to_live_starts_with_the_script() {
     let mut store = started();
-    assert_eq!(script(&mut store, terms(2, 100), 1_900, LOCK)[1], format!("-{CONFLICT}"));
     assert_eq!(script(&mut store, terms(2, 2_000), 2_400, LOCK), ["+OK", "+OK"]);
     assert_eq!(run(&mut store, 2, 2_400, "PTTL lock"), ":600");
 }
@@ -128,7 +127,7 @@ fn a_loaded_script_outlasts_other_scripts_and_a_snapshot() {
 #[test]
 fn a_script_that_lists_keys_reserves_only_its_own_database() {
     let mut store = started();
-    apply(&mut store, &stamped_at(3, 2, None, &[&reserve_for(3, 1, "KEYS *;DEL a")]));
+    apply(&mut store, &stamped_at(3, 2, None, &[&reserve_for(1, "KEYS *;DEL a")]));
     assert_eq!(run(&mut store, 3, 3, "SELECT 1;SET a 1"), "+OK +OK");
     for write in ["SET b 1", "SELECT 1;MOVE a 0", "SELECT 1;FLUSHALL"] {
         assert_eq!(run(&mut store, 3, 4, write), format!("-{DEFERRED}"), "{write}");

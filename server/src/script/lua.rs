@@ -8,7 +8,7 @@ use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
 use super::convert::{self, ReplyWriter};
 use super::forecast::{ForecastRequest, ScriptForecast};
 use super::job::SLICE;
-use super::{CallHandler, ScriptEnd, ScriptEngine, ScriptInput, cjson, exceeded};
+use super::{CallHandler, NOT_COMPILED, ScriptEnd, ScriptEngine, ScriptInput, cjson, exceeded};
 use crate::commands::REDIS_VERSION;
 use crate::resp::{RespReplies, RespVersion};
 use crate::store::operation::Text;
@@ -88,9 +88,7 @@ impl Interpreter {
 impl ScriptEngine for Interpreter {
     fn run(&mut self, script: &ScriptInput<'_>, call: CallHandler<'_>) -> ScriptEnd {
         let end = self.try_run(script, call).unwrap_or_else(|error| match error {
-            mlua::Error::SyntaxError { message, .. } => {
-                Err(format!("ERR Error compiling script (new function): {message}"))
-            }
+            mlua::Error::SyntaxError { message, .. } => Err(format!("{NOT_COMPILED}: {message}")),
             mlua::Error::MemoryError(_) => Err(out_of_memory()),
             error => Err(exceeded(&error.to_string())),
         });

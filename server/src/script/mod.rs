@@ -15,6 +15,8 @@ mod forecast_tests;
 pub(crate) mod job;
 #[cfg(test)]
 mod level_3_tests;
+#[cfg(test)]
+mod level_4_tests;
 mod lua;
 mod numbers;
 pub(crate) mod planner;
@@ -30,6 +32,9 @@ use serde::{Deserialize, Serialize};
 use self::forecast::{ForecastRequest, ScriptForecast};
 use crate::resp::RespVersion;
 use crate::store::operation::Text;
+
+/// Begins the error of a script that is no valid Lua.
+const NOT_COMPILED: &str = "ERR Error compiling script (new function)";
 
 /// A script and its inputs.
 #[derive(Clone, Serialize, Deserialize)]

@@ -27,14 +27,14 @@ pub(super) fn requests(text: &str) -> Vec<u8> {
     requests.bytes
 }
 
-fn operations(requests: &[u8]) -> Vec<StoreOperation<'_>> {
+pub(super) fn operations(requests: &[u8]) -> Vec<StoreOperation<'_>> {
     let parsed = commands::known(requests).map(|request| request.parsed);
     parsed
         .filter_map(|it| if let ParsedCommand::Store(it) = it { Some(it) } else { None })
         .collect()
 }
 
-fn batch(operations: Vec<StoreOperation<'_>>, is_transaction: bool) -> Vec<u8> {
+pub(super) fn batch(operations: Vec<StoreOperation<'_>>, is_transaction: bool) -> Vec<u8> {
     let protocol = RespVersion::Resp2;
     entry::encode(&ClientBatch::Commands(CommandBatch {
         database: 0,
@@ -121,12 +121,12 @@ fn a_script_keeps_its_own_time_however_late_its_entry_is() {
 }
 
 fn reserve(holder: u64, keys: &str) -> Vec<u8> {
-    reserve_for(2, holder, &format!("DEL {keys}"))
+    reserve_for(holder, &format!("DEL {keys}"))
 }
 
 /// Reserves what these commands need in database 0.
-pub(super) fn reserve_for(level: u32, holder: u64, text: &str) -> Vec<u8> {
-    let places = places_of(operations(&requests(text)).iter().map(|it| (0, it)), level);
+pub(super) fn reserve_for(holder: u64, text: &str) -> Vec<u8> {
+    let places = places_of(operations(&requests(text)).iter().map(|it| (0, it)));
     batch(vec![StoreOperation::Reserve { holder, places }], false)
 }
 
@@ -238,8 +238,7 @@ fn replicas_and_restored_snapshots_agree_under_random_commands_and_scripts() {
                 restored.restore(&mut &before[..]).expect("the snapshot opens");
                 assert!(snapshot_of(&restored) == before, "a restored snapshot is another one");
                 let (data, time) = (restored.now(), restored.time() + 1 + client.random(20));
-                let (level, is_late) =
-                    (2 + u32::from(client.random(2) == 0), client.random(4) == 0);
+                let (level, is_late) = (2 + client.random(3) as u32, client.random(4) == 0);
                 let terms = AttemptTerms { time: time - client.random(2), level, is_late };
                 let (_, calls) =
                     attempt_on(&mut Data::clone(&data), terms, &draw(&mut client, &SCRIPTS));
@@ -284,7 +283,8 @@ fn a_store_that_restarts_after_each_entry_ends_like_any_other() {
             words.map(|(at, word)| if word == "k" { key(at) } else { word }).collect();
         let (requests, data) = (requests(&text.join(" ")), steady.now());
         let guarded = batch(vec![unchanged(&watched), StoreOperation::Size], true);
-        let entry = stamped(7 * turn, None, &[&batch(operations(&requests), false), &guarded]);
+        let batches = [&batch(operations(&requests), false)[..], &guarded];
+        let entry = stamped_at(2 + (turn / 200) as u32, 7 * turn, None, &batches);
         assert_eq!(apply(&mut restarted, &entry), apply(&mut steady, &entry), "{text:?}");
         let snapshot = snapshot_of(&restarted);
         restarted = Store::default();

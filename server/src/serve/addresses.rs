@@ -1,28 +1,19 @@
 //! The library keeps the addresses of the members. Earlier versions of the server kept them in the log and
-//! in a file. This module imports those, and logs addresses while such a version may be a member.
+//! in a file. This module imports those.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate::disk::{DiskStorage, OpenError};
 use quorate::tcp::TcpTransport;
-use quorate::{Begin, Handle, NodeId, Site};
-use tokio::time::sleep;
-use tracing::{info, warn};
+use quorate::{Begin, NodeId, Site};
+use tracing::warn;
 
 use super::options::MemberAddress;
-use super::proposals::{Caller, Proposals};
 use crate::CommandError;
 use crate::settings::WrongSetting;
 use crate::store::Store;
-use crate::store::operation::StoreOperation;
-
-/// Whether a member may run a version that reads addresses only from the log.
-pub(crate) fn are_logged(node: &Handle) -> bool {
-    node.level() <= 1
-}
 
 /// Refuses to found a cluster in which two nodes have one address. Later, the list may name a node and
 /// its successor.
@@ -97,24 +88,6 @@ pub(crate) async fn import(
         if nodes.changed().await.is_err() {
             return;
         }
-    }
-}
-
-/// Writes this node's address to the log, unless it is there or no member needs it.
-pub(crate) async fn announce(proposals: Arc<Proposals>, own: String) {
-    let id = proposals.node.id().0;
-    let is_missing =
-        || are_logged(&proposals.node) && proposals.store.nodes().get(&id) != Some(&own);
-
-    while is_missing() {
-        // A node that has just started does not know yet what the log says.
-        if proposals.catch_up(&Caller::server()).await.is_ok() && is_missing() {
-            info!(address = own, "telling the other nodes a new address");
-            let set = StoreOperation::SetNode { id, address: Some(&own) };
-            // After an error the loop tries again.
-            let _ = proposals.write(vec![set]).await;
-        }
-        sleep(Duration::from_millis(100)).await;
     }
 }
 

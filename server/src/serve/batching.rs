@@ -26,8 +26,7 @@ impl Connection {
         }
 
         let data = self.proposals.store.now();
-        let level = self.proposals.node.level();
-        let mut cost = BatchCost::new(&data, self.database, level, self.written);
+        let mut cost = BatchCost::new(&data, self.database, self.written);
         let mut at = 0;
 
         for request in commands::known(requests) {
@@ -37,8 +36,7 @@ impl Connection {
                 || !matches!(request.parsed, ParsedCommand::Connection);
 
             match request.parsed {
-                // The log has `SELECT` from level 2 on.
-                _ if is_local && (!has_operations || level < 2) => break,
+                _ if is_local && !has_operations => break,
                 ParsedCommand::Script(_) if !has_operations => {}
                 ParsedCommand::Store(operation) if has_operations || batch.ends.is_empty() => {
                     cost.add(&operation);

@@ -19,7 +19,8 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 const GRACE: Duration = Duration::from_millis(250);
 
 pub(super) const NO_LEADER: &str = "this node reaches no majority of the cluster";
-pub(crate) const NOT_UPGRADED: &str = "this command needs all nodes to be upgraded";
+pub(super) const NO_ROOM: &str = "this node has no memory left for the reply";
+pub(super) const NOT_UPGRADED: &str = "this command needs all nodes to be upgraded";
 
 /// For whom operations are executed.
 #[derive(Clone)]

@@ -22,7 +22,7 @@ pub(super) async fn remove_expired(proposals: Arc<Proposals>) {
     let mut next_sweep = proposals.store.next_sweep();
     loop {
         let has_room = proposals.store.now().bytes() < proposals.max_memory / 10 * 9;
-        let (sweep, kept) = match has_room && proposals.node.level() >= 3 {
+        let (sweep, kept) = match has_room {
             true => (StoreOperation::SweepOlder { most: SLICE, millis: KEPT }, KEPT),
             false => (StoreOperation::Sweep(SLICE), 0),
         };

@@ -25,11 +25,6 @@ enum Stretch {
 impl Connection {
     /// The first requests, if they keep changing between short commands, scripts and whole transactions.
     pub(super) fn mixed(&self, requests: &[u8]) -> Option<RequestEnds> {
-        // Before level 3, a time to live in a job would count from the job's start.
-        if self.proposals.node.level() < 3 {
-            return None;
-        }
-
         let takes_transactions = self.watched.is_empty() && self.level != ReadLevel::Stale;
         let mut ends = Vec::new();
         let mut at = 0;

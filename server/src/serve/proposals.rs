@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::budget::ClientBudget;
 use super::caller::NO_LEADER;
-pub(crate) use super::caller::{Caller, NOT_UPGRADED, Unanswered};
+pub(crate) use super::caller::{Caller, Unanswered};
 use super::certificate::AuthorityExpiry;
 use super::counters::ClientCounters;
 use super::group_queue::GroupQueue;
@@ -20,9 +20,9 @@ use super::scripts::{QueuedJob, ScriptTime};
 use super::sentinel::Discovery;
 use super::subscriptions::MessageTurns;
 use crate::store::Store;
-use crate::store::entry::ClusterMillis;
+use crate::store::entry::{ClusterMillis, LEVEL, OLDEST_WRITTEN};
 use crate::store::operation::StoreOperation;
-use crate::time::{self, ClusterClock};
+use crate::time::ClusterClock;
 
 /// What the clients of a node share.
 pub(crate) struct Proposals {
@@ -51,7 +51,7 @@ pub(crate) struct Proposals {
 
 /// How long a command may take while the cluster does commit.
 pub(super) const LONGEST: Duration = Duration::from_secs(120);
-/// How long a new cluster may take to reach its level, before its first entry has an older form.
+/// How long a new cluster waits for all its founders to say which level they know.
 const FIRST_RISE: Duration = Duration::from_secs(2);
 /// The pause before a command is sent again, and between two looks at the progress.
 pub(super) const PAUSE: Duration = Duration::from_millis(5);
@@ -119,25 +119,38 @@ impl Proposals {
 
     /// The time from which a time to live counts, as far as this node knows it.
     pub(super) fn now(&self) -> ClusterMillis {
-        if self.node.level() > 0 { self.clock.guess() } else { time::now() }
+        self.clock.guess()
     }
 
-    /// The level of the cluster.
-    pub(crate) async fn level(&self, caller: &Caller) -> Result<u32, Unanswered> {
-        if self.node.level() == 0 && !self.has_caught_up.load(Relaxed) {
-            self.catch_up(&caller.helper()).await?;
+    /// The level of the entries that this node writes.
+    pub(super) fn level(&self) -> u32 {
+        self.node.level().max(OLDEST_WRITTEN)
+    }
 
-            // Only a new cluster has no address of a node in its store. Its level is about to rise.
-            let began = Instant::now();
-            while self.node.level() == 0
-                && self.store.nodes().is_empty()
-                && began.elapsed() < FIRST_RISE
-            {
-                sleep(PAUSE).await;
-            }
+    /// Like [`Proposals::level`]. After its start, the node first finds out how far the level has risen.
+    pub(crate) async fn learn_level(&self, caller: &Caller) -> Result<u32, Unanswered> {
+        if self.node.level() < LEVEL && !self.has_caught_up.load(Relaxed) {
+            Box::pin(self.wait_for_first_level(caller)).await?;
             self.has_caught_up.store(true, Relaxed);
         }
-        Ok(self.node.level())
+        Ok(self.level())
+    }
+
+    /// A new cluster begins at the newest level, even if one of its founders is down.
+    async fn wait_for_first_level(&self, caller: &Caller) -> Result<(), Unanswered> {
+        let helper = caller.helper();
+        self.catch_up(&helper).await?;
+
+        let began = Instant::now();
+        while self.node.level() == 0 && self.store.now().is_new() {
+            if began.elapsed() >= FIRST_RISE {
+                let raised = self.in_time(self.node.raise_level(), &helper).await;
+                raised.and_then(Result::ok).ok_or(Unanswered::Refused(NO_LEADER))?;
+                return self.catch_up(&helper).await;
+            }
+            sleep(PAUSE).await;
+        }
+        Ok(())
     }
 
     /// Waits for `work` until the caller's patience is over. A long command may take longer, as long as

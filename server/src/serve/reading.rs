@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate::ReadLevel;
 use tokio::time::sleep;
 
-use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
+use super::caller::{Caller, CallerKind, NO_LEADER, Unanswered};
 use super::connection::BATCH_REPLY_BYTES;
 use super::proposals::{PAUSE, Proposals, aside};
 use crate::resp::LONGEST_REPLY;
@@ -27,7 +27,7 @@ impl Proposals {
         let now = self.now().max(data.time());
         let mut run = BatchRun::new(caller.protocol, caller.database, now, &mut room);
 
-        let mut cost = BatchCost::new(&data, caller.database, run.level, PendingWrites::default());
+        let mut cost = BatchCost::new(&data, caller.database, PendingWrites::default());
         for read in reads {
             cost.add(read);
             cost.add_bytes(read.bytes());
@@ -39,6 +39,9 @@ impl Proposals {
             if caller.is_transaction {
                 let commands = data.begin_transaction(reads, &mut run).unwrap_or_default();
                 commands.iter().for_each(|read| data.read(read, &mut run));
+                if let Some(abort) = run.abort() {
+                    run.replies.bytes = abort;
+                }
                 return reads.len();
             }
 
@@ -67,7 +70,6 @@ impl Proposals {
         // Only the log ends a key. So if one may have ended, the leader first writes its time there.
         let bytes = reads.iter().map(StoreOperation::bytes).sum();
         let may_have_ended = caller.level != ReadLevel::Stale
-            && self.node.level() > 0
             && data.has_ends()
             && aside(bytes, || data.may_have_ended(reads, self.clock.horizon()));
         if may_have_ended {
@@ -82,9 +84,6 @@ impl Proposals {
         reads: &[StoreOperation<'_>],
         caller: &Caller,
     ) -> Result<Arc<Data>, Unanswered> {
-        if self.level(caller).await? < 2 {
-            return Err(Unanswered::Refused(NOT_UPGRADED));
-        }
         let data = self.current(reads, caller).await?;
         if data.generation() > 0 { Ok(data) } else { self.tick(caller).await }
     }

@@ -9,24 +9,23 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
+use super::caller::{Caller, CallerKind, NO_LEADER, NO_ROOM, Unanswered};
 use super::gathering::{LARGE_GROUP, LONGEST_LINGER};
 use super::proposals::{PAUSE, Proposals, aside};
-use crate::resp::{REPLY_TOO_LONG, RespReplies};
+use crate::resp::RespReplies;
 use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
 use crate::script::planner::ForecastPlanner;
 use crate::script::worker::ScriptWorker;
 use crate::store::effects::{CONFLICT, DEFERRED, places_of};
-use crate::store::entry::{ClientBatch, CommandBatch, LEVEL, encode};
+use crate::store::entry::{ClientBatch, CommandBatch, encode};
 use crate::store::operation::StoreOperation;
 use crate::store::replay::{EXPIRED, ScriptBatch};
 
 /// After so many lost attempts, a job reserves its keys, and then it gives up.
 const BEFORE_RESERVATION: u32 = 2;
 const MOST_ATTEMPTS: u32 = 50;
-/// After so many attempts that met ended keys, a job is late. Before level 3, each lost attempt may be one.
+/// After so many attempts that met ended keys, a job is late. It then goes on for as long as its client waits.
 const BEFORE_LATE: u32 = 2;
-const BEFORE_LATE_AT_LEVEL_2: u32 = 10;
 const MOST_JOBS: usize = 64;
 
 /// The states of a job. Its client may give up in the first two.
@@ -77,11 +76,7 @@ impl Proposals {
     /// Runs the job, or the first scripts of it.
     pub(super) async fn run_scripts(&self, job: ScriptJob, caller: &Caller) -> JobOutcome {
         self.refuse_if_removed()?;
-        let level = self.level(caller).await?;
-        // The first comparison saves parsing the requests.
-        if level < LEVEL && level < job.level() {
-            return Err(Unanswered::Refused(NOT_UPGRADED));
-        }
+        self.learn_level(caller).await?;
 
         let state = Arc::new(AtomicU8::new(WAITING));
         let (answer, answered) = oneshot::channel();
@@ -231,7 +226,7 @@ impl Proposals {
         worker: &mut ScriptWorker,
     ) -> Vec<(QueuedJob, JobAttempt)> {
         let mut data = self.store.draft();
-        let level = self.node.level();
+        let level = self.level();
         let asked = Instant::now();
         data.advance(self.clock.guess());
 
@@ -249,11 +244,18 @@ impl Proposals {
             // Forecasts hold for the time of the group, and all jobs have arrived by then.
             let shares_time = !forecasts.is_empty() || asked.elapsed() < SLICE;
             let time = if shares_time { data.time() } else { self.clock.guess() };
-            let terms = AttemptTerms { time, level, is_late: queued.is_late(level) };
+            let terms = AttemptTerms { time, level, is_late: queued.expired >= BEFORE_LATE };
             let attempt = queued.job.attempt(&mut data, terms, forecasts, worker);
 
             attempt.missed.iter().for_each(|digest| planner.note_miss(digest));
             bytes += attempt.batch.as_ref().map_or(0, Vec::len) + attempt.replies.len() / 16;
+
+            // Afterwards, the script may have removed a value that only its reply has. `data` shows its
+            // effects, so the next job needs a new draft.
+            if !(queued.caller.room)(attempt.replies.len()) {
+                let _ = queued.answer.send(Err(Unanswered::Refused(NO_ROOM)));
+                break;
+            }
             match attempt.batch {
                 Some(_) => attempts.push((queued, attempt)),
                 None => queued.finish(attempt),
@@ -294,8 +296,7 @@ impl Proposals {
             self.log_group(&batches, Vec::new(), holder, &caller).await
         };
 
-        let places: Vec<_> =
-            all.iter().map(|batch| places_of(batch.located(), self.node.level())).collect();
+        let places: Vec<_> = all.iter().map(|batch| places_of(batch.located())).collect();
         drop(all);
 
         let mut again = Vec::new();
@@ -322,10 +323,7 @@ impl Proposals {
         let data = self.current(&reads, caller).await?;
 
         let verdict = |script: ScriptBatch<'_>| {
-            let replayed = match self.node.level() {
-                ..3 => data.after_calls(script.time, script.calls, u64::MAX),
-                _ => data.after_script(script, u64::MAX, &mut None),
-            };
+            let replayed = data.after_script(script, self.level(), u64::MAX, &mut None);
             replayed.map_or_else(RespReplies::of_error, |_| b"+".into())
         };
         let verdicts = batches.iter().filter_map(ClientBatch::script).map(verdict);
@@ -342,7 +340,7 @@ impl Proposals {
         match verdict {
             Ok([b'+', ..]) => job.finish(attempt),
             Ok([]) => drop(job.answer.send(Err(Unanswered::ReplyLost))),
-            Ok([b'-', error @ ..]) if error.starts_with(EXPIRED.as_bytes()) => {
+            Ok(verdict) if has_code(verdict, EXPIRED) && job.may_meet_ended_keys_again() => {
                 self.counters.script_retries.fetch_add(1, SeqCst);
                 job.change(PROPOSED, WAITING);
                 job.expired += 1;
@@ -374,8 +372,8 @@ impl Proposals {
 }
 
 impl QueuedJob {
-    fn is_late(&self, level: u32) -> bool {
-        self.expired >= BEFORE_LATE || (level < 3 && self.lost >= BEFORE_LATE_AT_LEVEL_2)
+    fn may_meet_ended_keys_again(&self) -> bool {
+        self.expired < BEFORE_LATE || self.caller.still_waits()
     }
 
     /// Returns false if the job is in another state, because its client has given up.
@@ -383,11 +381,7 @@ impl QueuedJob {
         self.state.compare_exchange(from, to, SeqCst, SeqCst).is_ok()
     }
 
-    fn finish(self, JobAttempt { mut replies, answered, .. }: JobAttempt) {
-        if !(self.caller.room)(replies.len()) {
-            let count = if self.job.transaction.is_some() { 1 } else { answered };
-            replies = RespReplies::of_error(REPLY_TOO_LONG).repeat(count);
-        }
+    fn finish(self, JobAttempt { replies, answered, .. }: JobAttempt) {
         // The client may have gone.
         let _ = self.answer.send(Ok((replies, answered)));
     }

@@ -42,7 +42,7 @@ pub(super) async fn hasten_expiry(proposals: Arc<Proposals>) {
     while subscribers.events.has_expiry() {
         sleep(if subscribers.is_empty() { PROBE } else { LOOK }).await;
         let is_due = || proposals.store.now().next_expiry().is_some_and(|it| it < proposals.now());
-        if !subscribers.is_empty() && proposals.node.level() > 0 && is_due() {
+        if !subscribers.is_empty() && is_due() {
             // After an error the loop tries again.
             let _ = proposals.write(Vec::new()).await;
         }

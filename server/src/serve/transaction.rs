@@ -83,10 +83,7 @@ impl Connection {
         if name.eq_ignore_ascii_case(b"EXEC") {
             self.transaction = None;
             self.watched = WatchList::default();
-            let why = error.trim_start_matches("ERR ");
-            return self
-                .replies
-                .error(&format!("EXECABORT Transaction discarded because of: {why}"));
+            return self.add_replies(RespReplies::of_abort(error));
         }
 
         if let Some(transaction) = &mut self.transaction {
@@ -145,12 +142,8 @@ impl Connection {
             return self.replies.null_array();
         }
 
-        let mut plan = aside(transaction.bytes(), || self.plan(&transaction));
+        let plan = aside(transaction.bytes(), || self.plan(&transaction));
         let TransactionPlan { count, database, .. } = plan;
-
-        // Without `SELECT`, a cluster of an older level can run the transaction.
-        let keeps_select = plan.scripts > 0 || database.is_some();
-        plan.operations.retain(|it| keeps_select || !matches!(it, StoreOperation::Select(_)));
         let has_local = plan.operations.len() + plan.scripts != count;
 
         let replies = match self.run_plan(plan, &transaction, watched).await {
@@ -169,7 +162,7 @@ impl Connection {
 
         let elements = replies.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
         self.replies.array(count);
-        aside(transaction.bytes(), || self.interleave(&transaction, keeps_select, elements));
+        aside(transaction.bytes(), || self.interleave(&transaction, elements));
     }
 
     /// Runs the part of a transaction that needs the cluster.
@@ -206,9 +199,7 @@ impl Connection {
             plan.count += 1;
             match request.parsed {
                 ParsedCommand::Store(operation) => {
-                    if let StoreOperation::Select(database) = operation
-                        && (plan.database.is_some() || database != self.database)
-                    {
+                    if let StoreOperation::Select(database) = operation {
                         plan.database = Some(database);
                     }
                     plan.operations.push(operation);
@@ -221,11 +212,10 @@ impl Connection {
     }
 
     /// Answers the commands that the cluster has not run, each in its place among the `stored` replies.
-    fn interleave(&mut self, transaction: &Transaction, has_select: bool, mut stored: &[u8]) {
+    fn interleave(&mut self, transaction: &Transaction, mut stored: &[u8]) {
         for KnownRequest { command, words, parsed, .. } in commands::known(&transaction.requests) {
             let before = self.replies.bytes.len();
             match parsed {
-                ParsedCommand::Store(StoreOperation::Select(_)) if !has_select => self.replies.ok(),
                 ParsedCommand::Store(_) | ParsedCommand::Script(_) => {
                     let reply;
                     (reply, stored) = stored.split_at(reply_length(stored));

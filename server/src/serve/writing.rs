@@ -1,23 +1,22 @@
 //! The way of a write: its operations become a log entry, which the node proposes in a session.
 //!
-//! Each step calls the next: `log` chooses the entry's form, `log_batch` shares the entry with other clients,
-//! `log_group` encodes it, `log_entry` waits for its replies, and `propose` repeats it after a change of leader.
+//! Each step calls the next: `log` makes a batch, `log_batch` shares an entry with other clients,
+//! `log_group` encodes the entry and waits for its replies, and `propose` repeats it after a change of leader.
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use quorate::{NodeId, ProposeError, Session};
 use tokio::time::{sleep, timeout};
 
-use super::caller::{Caller, CallerKind, NO_LEADER, NOT_UPGRADED, Unanswered};
+use super::caller::{Caller, CallerKind, NO_LEADER, NO_ROOM, NOT_UPGRADED, Unanswered};
 use super::gathering::SHARED_BYTES;
 use super::proposals::{LONGEST, PAUSE, Proposals, aside};
-use crate::resp::RespReplies;
+use crate::resp::LONGEST_REPLY;
 use crate::store::effects::DEFERRED;
-use crate::store::entry::{self, ClientBatch, CommandBatch, TimedBatch};
-use crate::store::kept_replies;
-use crate::store::operation::{Batch, StoreOperation};
+use crate::store::entry::{self, ClientBatch, CommandBatch};
+use crate::store::operation::StoreOperation;
 use crate::store::waiting::ClientRoom;
-use crate::time;
+use crate::store::{SHORT_REPLIES, kept_replies};
 
 const OVERLOADED: &str = "the cluster is overloaded";
 
@@ -30,41 +29,57 @@ impl Proposals {
     ) -> Result<Vec<u8>, Unanswered> {
         self.refuse_if_removed()?;
 
-        let level = self.level(caller).await?;
-        let for_database = if caller.database > 0 { 2 } else { 0 };
-        let needed = operations.iter().map(StoreOperation::level).fold(for_database, u32::max);
-        // At level 0, `log_untimed` translates or refuses the operations of level 1.
-        if needed > level.max(1) {
+        let level = self.learn_level(caller).await?;
+        if operations.iter().any(|operation| operation.level() > level) {
             return Err(Unanswered::Refused(NOT_UPGRADED));
         }
 
         let expects_replies = !operations.is_empty();
-        let replies = match level {
-            0 => return Box::pin(self.log_untimed(operations, caller)).await,
-            1 => Box::pin(self.log_timed(operations, caller)).await?,
-            _ => self.log_batch(operations, caller).await?,
-        };
+        let Caller { database, protocol, is_transaction, .. } = *caller;
+        let batch =
+            ClientBatch::Commands(CommandBatch { database, protocol, is_transaction, operations });
 
+        let replies = match self.reserve_room(&batch, caller)? {
+            Some(caller) => Box::pin(self.log_batch(&batch, &caller)).await?,
+            None => self.log_batch(&batch, caller).await?,
+        };
         if expects_replies && replies.is_empty() {
             return Err(Unanswered::ReplyLost);
         }
         Ok(replies)
     }
 
-    /// Logs a batch of level 2, with the batches of other clients if it can. Waits for reservations.
+    /// Takes the memory for long replies before the batch is logged, because the batch may remove their values.
+    /// Returns a caller that keeps this memory, if the batch needs any.
+    fn reserve_room(
+        &self,
+        batch: &ClientBatch<'_>,
+        caller: &Caller,
+    ) -> Result<Option<Caller>, Unanswered> {
+        let bytes = self.store.now().long_reply_bytes(batch.located()).min(LONGEST_REPLY);
+        if bytes <= SHORT_REPLIES {
+            return Ok(None);
+        }
+        if !(caller.room)(bytes) {
+            return Err(Unanswered::Refused(NO_ROOM));
+        }
+
+        let room = Arc::clone(&caller.room);
+        let room = Arc::new(move |length: usize| room(length.max(bytes)));
+        Ok(Some(Caller { room, ..caller.clone() }))
+    }
+
+    /// Logs a batch, with the batches of other clients if it can. Waits for reservations.
     async fn log_batch(
         &self,
-        operations: Vec<StoreOperation<'_>>,
+        batch: &ClientBatch<'_>,
         caller: &Caller,
     ) -> Result<Vec<u8>, Unanswered> {
-        let bytes = operations.iter().map(StoreOperation::bytes).sum();
-        let Caller { database, protocol, is_transaction, .. } = *caller;
-        let batch =
-            ClientBatch::Commands(CommandBatch { database, protocol, is_transaction, operations });
+        let bytes = batch.operations().map(StoreOperation::bytes).sum();
 
         let mut may_share = caller.kind == CallerKind::Client;
         loop {
-            let encoded = aside(bytes, || entry::encode_about(bytes, &batch));
+            let encoded = aside(bytes, || entry::encode_about(bytes, batch));
             let replies = if may_share && encoded.len() <= SHARED_BYTES {
                 match self.writers.join(encoded, caller).await {
                     // A group gives up at once. This client tries again by itself, with its own patience.
@@ -85,7 +100,7 @@ impl Proposals {
             if !is_deferred {
                 return Ok(replies);
             }
-            self.await_reservations(&batch, caller).await?;
+            self.await_reservations(batch, caller).await?;
         }
     }
 
@@ -106,7 +121,10 @@ impl Proposals {
         Err(Unanswered::Refused("scripts keep these keys busy"))
     }
 
-    /// Logs batches of level 2 as one entry, and returns the replies to each. Lost replies are empty.
+    /// Logs batches as one entry, and returns the replies to each. Lost replies are empty.
+    ///
+    /// The replies come on one of two ways. This node hands them to the ticket when it applies the entry. And the
+    /// response to the proposal has the short ones.
     pub(super) async fn log_group(
         &self,
         batches: &[&[u8]],
@@ -115,34 +133,15 @@ impl Proposals {
         caller: &Caller,
     ) -> Result<Vec<Vec<u8>>, Unanswered> {
         let bytes = batches.iter().map(|batch| batch.len()).sum();
-        let encode =
-            |ticket| aside(bytes, || entry::group(self.node.level(), ticket, holder, batches));
-        let replies_in = |response: &[u8]| {
-            let mut kept = kept_replies(response);
-            kept.resize(batches.len(), Vec::new());
-            kept
-        };
-        self.log_entry(encode, rooms, replies_in, caller).await
-    }
-
-    /// Logs the entry that `encode` makes for a ticket.
-    ///
-    /// The replies come on one of two ways. This node hands them to the ticket when it applies the entry. And the
-    /// response to the proposal has the short ones, which `replies_in` takes out.
-    async fn log_entry(
-        &self,
-        encode: impl FnOnce(u64) -> Vec<u8>,
-        rooms: Vec<ClientRoom>,
-        replies_in: impl FnOnce(&[u8]) -> Vec<Vec<u8>>,
-        caller: &Caller,
-    ) -> Result<Vec<Vec<u8>>, Unanswered> {
         let mut ticket = self.store.waiting().enter(rooms);
-        let command = encode(ticket.number);
-        let kept = tokio::select! {
+        let command = aside(bytes, || entry::group(self.level(), ticket.number, holder, batches));
+
+        let mut kept = tokio::select! {
             biased;
             Ok(replies) = &mut ticket.replies => return Ok(replies),
-            response = self.propose(command, caller) => replies_in(&response?),
+            response = self.propose(command, caller) => kept_replies(&response?),
         };
+        kept.resize(batches.len(), Vec::new());
 
         let is_whole = kept.iter().all(|replies| !replies.is_empty());
         if is_whole && caller.kind != CallerKind::Scripts {
@@ -198,54 +197,11 @@ impl Proposals {
                     session.forget();
                     continue;
                 }
-                Err(ProposeError::AnswerNotKept) if self.node.level() > 0 => Ok(Vec::new()),
-                Err(ProposeError::AnswerNotKept) => Err(Unanswered::ReplyLost),
+                Err(ProposeError::AnswerNotKept) => Ok(Vec::new()),
                 Err(_) if may_be_logged => Err(Unanswered::Unknown(NO_LEADER)),
                 Err(error) => Err(refusal(&error, self.node.view().leader)),
             };
         }
-    }
-
-    /// Logs an entry that a node of level 1 can read.
-    async fn log_timed(
-        &self,
-        operations: Vec<StoreOperation<'_>>,
-        caller: &Caller,
-    ) -> Result<Vec<u8>, Unanswered> {
-        let bytes = operations.iter().map(StoreOperation::bytes).sum();
-        let Caller { protocol, is_transaction, .. } = *caller;
-        let encode = |ticket| {
-            aside(bytes, move || {
-                TimedBatch { ticket, protocol, is_transaction, operations }.to_bytes()
-            })
-        };
-
-        let rooms = vec![Arc::clone(&caller.room)];
-        let replies =
-            self.log_entry(encode, rooms, |response| vec![response.to_vec()], caller).await?;
-        Ok(replies.concat())
-    }
-
-    /// Logs an entry that a node of level 0 can read.
-    async fn log_untimed(
-        &self,
-        operations: Vec<StoreOperation<'_>>,
-        caller: &Caller,
-    ) -> Result<Vec<u8>, Unanswered> {
-        let now = time::now();
-        let mut replies = RespReplies::new(caller.protocol);
-        if caller.is_transaction {
-            replies.array(operations.len());
-        }
-
-        let translated: Option<_> =
-            operations.into_iter().map(|it| it.at_level_zero(now)).collect();
-        let operations = translated.ok_or(Unanswered::Refused(NOT_UPGRADED))?;
-        let batch = Batch { protocol: caller.protocol, operations };
-        let command = postcard::to_allocvec(&batch).expect("an operation is plain data");
-
-        replies.bytes.extend(self.propose(command, caller).await?);
-        Ok(replies.bytes)
     }
 
     /// An idle session, or a new one.

@@ -15,6 +15,8 @@ use super::waiting::ClientRoom;
 use crate::resp::{LONGEST_REPLY, RespReplies};
 
 const UNSTAMPED: &str = "TRYAGAIN nothing was changed: the leader ran an older version";
+const UNBUILT_REPLY: &str =
+    "UNKNOWN the command was applied, but this node had no room for its reply";
 
 /// The replies to one batch.
 struct BatchReplies {
@@ -42,6 +44,7 @@ impl Data {
 
         let mut room = |length| length <= limit;
         let mut run = BatchRun::new(batch.protocol, 0, self.time(), &mut room);
+        run.level = 0;
         for operation in &batch.operations {
             self.execute(operation, &mut run);
         }
@@ -77,7 +80,7 @@ impl Data {
         (replies.bytes, response)
     }
 
-    /// Applies an entry of level 2 or 3. Returns the replies for the clients at this node, and the response.
+    /// Applies an entry of level 2 or higher. Returns the replies for the clients at this node, and the response.
     pub(super) fn apply_group(
         &mut self,
         group: &BatchGroup<'_>,
@@ -146,7 +149,7 @@ impl Data {
         undelayed: &mut Option<Data>,
     ) -> Vec<u8> {
         let after = if level >= 3 {
-            self.after_script(script, limit, undelayed)
+            self.after_script(script, level, limit, undelayed)
         } else {
             self.after_calls(script.time, script.calls, limit)
         };
@@ -172,12 +175,18 @@ impl Data {
         // Replies differ between nodes if they count subscribers, or need the room of a client.
         let publishes = batch.operations.iter().any(|it| it.is_publish());
         let is_whole = Cell::new(!publishes);
+        let lacks_room = Cell::new(false);
         let mut room = |length| {
             if length <= SHORT_REPLIES {
                 return true;
             }
             is_whole.set(false);
-            length <= LONGEST_REPLY && client.is_some_and(|has_room| has_room(length))
+
+            // From level 4 on, all nodes count the replies alike: see `BatchRun::count_values`.
+            let is_allowed = level >= 4 || length <= LONGEST_REPLY;
+            let has_room = is_allowed && client.is_some_and(|has_room| has_room(length));
+            lacks_room.set(!has_room);
+            has_room
         };
         let mut run = BatchRun::new(batch.protocol, batch.database, self.time(), &mut room);
         run.level = level;
@@ -190,17 +199,30 @@ impl Data {
         }
 
         for operation in operations {
-            if !self.execute_within(limit, operation, &mut run) {
-                if let Some(before) = before_transaction {
-                    *self = before;
-                    return batch.refusal(OUT_OF_MEMORY);
-                }
+            let replied = run.replies.bytes.len();
+            let fits = self.execute_within(limit, operation, &mut run);
+
+            let refusal =
+                if fits { run.abort() } else { Some(RespReplies::of_error(OUT_OF_MEMORY)) };
+            if let Some(refusal) = refusal
+                && let Some(before) = before_transaction.take()
+            {
+                *self = before;
+                return BatchReplies::whole(refusal);
+            }
+
+            if !fits {
                 run.replies.error(OUT_OF_MEMORY);
+            }
+            if lacks_room.take() && !operation.is_read() {
+                run.replies.bytes.truncate(replied);
+                run.replies.error(UNBUILT_REPLY);
             }
 
             // Each command of a pipeline has a budget of its own.
             if !batch.is_transaction {
                 run.work = WORK;
+                run.passed_limit = None;
             }
 
             if run.replies.bytes.len() > SHORT_REPLIES {
@@ -216,7 +238,7 @@ impl Data {
     }
 }
 
-/// The response to an entry of level 2 or 3, which [`kept_replies`] reads.
+/// The response to an entry of level 2 or higher, which [`kept_replies`] reads.
 fn group_response(all: &[BatchReplies]) -> Vec<u8> {
     // Each batch takes up to two bytes for its length, and so does their number.
     let mut left = SHORT_REPLIES.saturating_sub(2 * all.len() + 2);

@@ -32,10 +32,10 @@ pub(crate) enum BackupItem {
 }
 
 /// Writes a backup of so many keys, and of `further` ones, whose parts `parts` writes.
-pub(crate) fn write<'a>(
+pub(crate) fn write(
     addresses: &[u8],
     count: usize,
-    keys: impl Iterator<Item = SavedKey<&'a [u8]>>,
+    keys: impl Iterator<Item = SavedKey<impl AsRef<[u8]>>>,
     further: u64,
     parts: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     out: impl Write,
@@ -103,13 +103,15 @@ fn damaged() -> io::Error {
     invalid("the backup is incomplete or damaged: use another one")
 }
 
-pub(crate) fn write_keys<'a>(
+pub(crate) fn write_keys(
     count: usize,
-    keys: impl Iterator<Item = SavedKey<&'a [u8]>>,
+    keys: impl Iterator<Item = SavedKey<impl AsRef<[u8]>>>,
     out: &mut impl Write,
 ) -> io::Result<()> {
     out.write_all(&(count as u64).to_le_bytes())?;
     for (key, value, end) in keys {
+        let key = key.as_ref();
+        let value = value.as_ref();
         out.write_all(&length(key)?)?;
         out.write_all(&length(value)?)?;
         out.write_all(&end.unwrap_or(NEVER).to_le_bytes())?;

@@ -7,6 +7,7 @@ use super::hashes::{Fields, HashRead, NEIGHBOURS, SMALL};
 use super::keys::Keys;
 use super::operation::{StoreOperation as Op, Text};
 use super::record::KeyRecord;
+use super::string_value::PAGE_BYTES;
 use super::strings::StringWrite;
 
 /// If no value is longer, the longest one stands for all. That saves the look-up.
@@ -27,7 +28,6 @@ pub(crate) struct PendingWrites {
 pub(crate) struct BatchCost<'a> {
     data: &'a Data,
     database: u8,
-    level: u32,
     /// The writes of the batch before, which this node may not have applied.
     earlier: PendingWrites,
     own: PendingWrites,
@@ -35,8 +35,8 @@ pub(crate) struct BatchCost<'a> {
 }
 
 impl<'a> BatchCost<'a> {
-    pub(crate) fn new(data: &'a Data, database: u8, level: u32, earlier: PendingWrites) -> Self {
-        BatchCost { data, database, level, earlier, own: PendingWrites::default(), bytes: 0 }
+    pub(crate) fn new(data: &'a Data, database: u8, earlier: PendingWrites) -> Self {
+        BatchCost { data, database, earlier, own: PendingWrites::default(), bytes: 0 }
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -95,8 +95,8 @@ impl<'a> BatchCost<'a> {
                 self.of_content(key).min(asked)
             }
             Op::Range { key, .. } => self.of_content(key),
-            Op::WriteString { key, write: StringWrite::SetRange(offset, _) } => {
-                self.of_content(key).max(size(*offset))
+            Op::WriteString { key, write: StringWrite::Append(_) | StringWrite::SetRange(..) } => {
+                self.of_content(key).min(PAGE_BYTES)
             }
             Op::Common { first, second, .. } => {
                 let appended = self.earlier.appended + self.own.appended;
@@ -131,8 +131,7 @@ impl<'a> BatchCost<'a> {
             HashRead::Scan { page, .. } => {
                 matched(self.of_visits(size(page.count).max(SMALL), longest), page.pattern)
             }
-            // Before level 3, it visits every field.
-            HashRead::Sample { count, .. } if self.level >= 3 => {
+            HashRead::Sample { count, .. } => {
                 let wanted = size(count.map_or(1, i64::unsigned_abs));
                 self.of_visits(wanted.saturating_mul(NEIGHBOURS).max(SMALL), longest)
             }
@@ -167,6 +166,27 @@ impl<'a> BatchCost<'a> {
 
     fn keys(&self) -> &'a Keys {
         self.data.keys(self.database)
+    }
+}
+
+impl Data {
+    /// The bytes of the long values that these operations would reply if they ran now, each on this data.
+    pub(crate) fn long_reply_bytes<'a, 'b: 'a>(
+        &self,
+        operations: impl Iterator<Item = (u8, &'a Op<'b>)>,
+    ) -> usize {
+        let mut bytes = 0;
+        for (database, operation) in operations {
+            let keys = self.keys(database);
+            if keys.longest() < SHORT_BYTES {
+                continue;
+            }
+
+            for key in operation.copied_keys().unwrap_or_default() {
+                bytes += keys.get(key).map_or(0, |it| it.content_bytes() + FRAMING);
+            }
+        }
+        bytes
     }
 }
 

@@ -40,6 +40,11 @@ impl Data {
         self.databases[0].time()
     }
 
+    /// Whether no entry has changed anything yet.
+    pub(crate) fn is_new(&self) -> bool {
+        self.time() == 0 && self.nodes.is_empty() && self.len() == 0
+    }
+
     pub(crate) fn generation(&self) -> u64 {
         self.generation
     }

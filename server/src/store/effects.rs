@@ -61,6 +61,7 @@ impl Data {
         run: &mut BatchRun<'_>,
     ) -> StoreResult<[u8; 16]> {
         run.replies.bytes.clear();
+        run.value_bytes = 0;
         if !self.execute_within(limit, operation, run) {
             return Err(OUT_OF_MEMORY);
         }
@@ -83,7 +84,7 @@ impl Data {
     }
 
     /// The data after the calls of an entry of level 2, if each gets the reply that the script saw.
-    pub(crate) fn after_calls(
+    pub(super) fn after_calls(
         &self,
         time: ClusterMillis,
         calls: &[ScriptCall<'_>],
@@ -184,16 +185,15 @@ impl KeyReservation {
     }
 }
 
-/// What a reservation of this level has to cover, for these operations in their databases.
+/// What a reservation has to cover, for these operations in their databases.
 pub(crate) fn places_of<'a, 'b: 'a>(
     operations: impl IntoIterator<Item = (u8, &'a StoreOperation<'b>)>,
-    level: u32,
 ) -> Option<Vec<u64>> {
     let mut places = BTreeSet::new();
     let mut databases = BTreeSet::new();
     for (database, operation) in operations {
         match operation.keys() {
-            None if level < 3 || *operation == StoreOperation::Flush { all: true } => return None,
+            None if *operation == StoreOperation::Flush { all: true } => return None,
             None => {
                 databases.insert(whole(database));
                 places.insert(whole(database));
@@ -208,9 +208,6 @@ pub(crate) fn places_of<'a, 'b: 'a>(
 
     // Places cover their keys in all databases, so they are needless beside whole databases.
     if places.is_superset(&databases) || places.len() > MOST_PLACES {
-        if level < 3 && !databases.is_empty() {
-            return None;
-        }
         return Some(databases.into_iter().collect());
     }
     Some(places.into_iter().collect())

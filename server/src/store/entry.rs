@@ -1,10 +1,11 @@
-//! The four forms of a log entry. The first byte tells them apart.
+//! The five forms of a log entry. The first byte tells them apart.
 //!
 //! ```text
 //!  level 0   0 or 1 (the client's protocol), the operations   [stamp]
 //!  level 1   2, the ticket, the protocol, a flag, the operations   [stamp]
 //!  level 2   3, the ticket, the holder of a reservation, the batches of several clients   [stamp]
 //!  level 3   4, and the rest as at level 2. Some operations have another meaning
+//!  level 4   5, and the same. A transaction that passes a limit changes nothing
 //! ```
 //! Everything but the stamp is in postcard's format. The leader appends the stamp. An entry of level 0
 //! ignores the bytes after its operations, as the release that knows no other form does.
@@ -17,12 +18,14 @@ use super::replay::ScriptBatch;
 use crate::resp::RespVersion;
 
 /// The newest level that this server knows.
-pub(crate) const LEVEL: u32 = 3;
+pub(crate) const LEVEL: u32 = 4;
+/// The oldest level that this server writes. Every release that may run beside it knows this level.
+pub(crate) const OLDEST_WRITTEN: u32 = 3;
 
-/// The first bytes of entries of level 1, 2 and 3.
+/// From level 1 on, the first byte of an entry is its level plus one.
 const TIMED: u8 = 2;
-const GROUP: u8 = 3;
-const GROUP_3: u8 = 4;
+const FIRST_GROUP: u8 = 3;
+const LAST_GROUP: u8 = LEVEL as u8 + 1;
 /// The first byte of a stamp: its version.
 const STAMP: u8 = 1;
 
@@ -42,7 +45,7 @@ pub(crate) struct TimedBatch<'a> {
     pub(crate) operations: Vec<StoreOperation<'a>>,
 }
 
-/// An entry of level 2 or 3.
+/// An entry of level 2 or higher.
 #[derive(Deserialize, PartialEq, Eq, Debug)]
 pub(super) struct BatchGroup<'a> {
     #[serde(skip)]
@@ -61,7 +64,7 @@ pub(crate) enum ClientBatch<'a> {
     Commands(#[serde(borrow)] CommandBatch<'a>),
     /// The time of some scripts, and their calls. The reply is `OK`, or why nothing has changed.
     Calls(ClusterMillis, #[serde(borrow)] Vec<ScriptCall<'a>>),
-    /// The same for late scripts, at level 3: see `replay.rs`.
+    /// The same for late scripts, from level 3 on: see `replay.rs`.
     LateCalls(ClusterMillis, #[serde(borrow)] Vec<ScriptCall<'a>>),
 }
 
@@ -127,15 +130,16 @@ impl<'a> ClientBatch<'a> {
     }
 }
 
+#[cfg(test)]
 impl TimedBatch<'_> {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         encode(&(TIMED, self))
     }
 }
 
-/// An entry of level 2 or 3, from batches that are encoded already.
+/// An entry of level 2 or higher, from batches that are encoded already.
 pub(crate) fn group(level: u32, ticket: u64, holder: Option<u64>, batches: &[&[u8]]) -> Vec<u8> {
-    let form = if level >= 3 { GROUP_3 } else { GROUP };
+    let form = level as u8 + 1;
     let head = encode(&(form, ticket, holder, batches.len()));
     let pieces = [&[&head[..]], batches].concat();
     pieces.concat()
@@ -183,8 +187,8 @@ impl StoreEntry<'_> {
     /// `None` if this version cannot read the entry.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<StoreEntry<'_>> {
         match bytes {
-            [form @ (GROUP | GROUP_3), rest @ ..] => {
-                let level = if *form == GROUP { 2 } else { 3 };
+            [form @ FIRST_GROUP..=LAST_GROUP, rest @ ..] => {
+                let level = u32::from(*form) - 1;
                 let (group, stamp) = postcard::take_from_bytes(rest).ok()?;
                 // Only a leader that stamps can log at this level.
                 let stamp = LeaderStamp::from_bytes(stamp)?;

@@ -1,8 +1,9 @@
 //! What the operations of one command, transaction or script share: their replies, their database, their
-//! time and their budget of work.
+//! time and their limits.
 
 use super::entry::{ClusterMillis, LEVEL};
-use crate::resp::{REPLY_TOO_LONG, RespReplies, RespVersion};
+use super::string_value::StringValue;
+use crate::resp::{LONGEST_REPLY, REPLY_TOO_LONG, RespReplies, RespVersion};
 
 /// Says whether the replies may grow to so many bytes.
 pub(crate) type ReplyRoom<'a> = &'a mut dyn FnMut(usize) -> bool;
@@ -33,6 +34,10 @@ pub(crate) struct BatchRun<'a> {
     pub(crate) level: u32,
     /// The work that may still be done.
     pub(crate) work: u64,
+    /// The bytes of all values in the replies, including those that this node does not build.
+    pub(super) value_bytes: usize,
+    /// The error of the first limit that an operation has passed. It is the same at every node.
+    pub(crate) passed_limit: Option<&'static str>,
     room: ReplyRoom<'a>,
 }
 
@@ -43,8 +48,17 @@ impl<'a> BatchRun<'a> {
         now: ClusterMillis,
         room: ReplyRoom<'a>,
     ) -> BatchRun<'a> {
-        let replies = RespReplies::new(protocol);
-        BatchRun { replies, database, now, delay: 0, level: LEVEL, work: WORK, room }
+        BatchRun {
+            replies: RespReplies::new(protocol),
+            database,
+            now,
+            delay: 0,
+            level: LEVEL,
+            work: WORK,
+            value_bytes: 0,
+            passed_limit: None,
+            room,
+        }
     }
 
     /// The end of a key with this time to live.
@@ -56,15 +70,41 @@ impl<'a> BatchRun<'a> {
     pub(super) fn spend(&mut self, work: u64) -> StoreResult {
         if work > self.work {
             self.work = 0;
-            return Err(TOO_MUCH_WORK);
+            return Err(self.exceed(TOO_MUCH_WORK));
         }
         self.work -= work;
         Ok(())
     }
 
+    /// Notes that an operation has passed a limit which Redis does not have, and returns its error.
+    pub(super) fn exceed(&mut self, error: &'static str) -> &'static str {
+        self.passed_limit.get_or_insert(error);
+        error
+    }
+
+    /// The reply that replaces those of a transaction which has passed a limit. Before level 4, there is none.
+    pub(crate) fn abort(&self) -> Option<Vec<u8>> {
+        let error = self.passed_limit.filter(|_| self.level >= 4)?;
+        Some(RespReplies::of_abort(error))
+    }
+
     /// Asks for room for these values. The answer may differ from node to node, so it must decide no write.
     pub(super) fn make_room(&mut self, values: &[Option<&[u8]>]) -> StoreResult {
-        let length: usize = values.iter().map(|it| it.map_or(0, <[u8]>::len) + FRAMING).sum();
+        let length = values.iter().map(|it| it.map_or(0, <[u8]>::len) + FRAMING).sum();
+        self.count_values(length)?;
+        self.reserve(length)
+    }
+
+    /// Counts so many bytes against the limit of replies. The answer is the same at every node.
+    fn count_values(&mut self, length: usize) -> StoreResult {
+        if self.level >= 4 && self.value_bytes + length > LONGEST_REPLY {
+            return Err(self.exceed(REPLY_TOO_LONG));
+        }
+        self.value_bytes += length;
+        Ok(())
+    }
+
+    fn reserve(&mut self, length: usize) -> StoreResult {
         if !(self.room)(self.replies.bytes.len() + length) {
             return Err(REPLY_TOO_LONG);
         }
@@ -72,14 +112,40 @@ impl<'a> BatchRun<'a> {
         Ok(())
     }
 
-    /// Replies a value or null, or an error if there is no room.
-    pub(super) fn reply_value(&mut self, value: Option<&[u8]>) {
-        if value.is_some()
-            && let Err(error) = self.make_room(&[value])
-        {
-            return self.replies.error(error);
+    /// Replies a value or null. A write calls this before it changes the value, and gives up after an error.
+    ///
+    /// That error is the same at every node. If only this node lacks the room, the reply says so instead.
+    pub(super) fn reply_string(&mut self, value: Option<StringValue<'_>>) -> StoreResult {
+        if let Some(value) = value {
+            self.count_values(value.len() + FRAMING)?;
+            if let Err(error) = self.reserve(value.len() + FRAMING) {
+                self.replies.error(error);
+                return Ok(());
+            }
         }
-        self.replies.values(&[value]);
+        self.put_string(value);
+        Ok(())
+    }
+
+    pub(super) fn reply_value(&mut self, value: Option<&[u8]>) -> StoreResult {
+        self.reply_string(value.map(StringValue::Whole))
+    }
+
+    pub(super) fn reply_strings(&mut self, values: &[Option<StringValue<'_>>]) -> StoreResult {
+        let length = values.iter().map(|it| it.map_or(0, StringValue::len) + FRAMING).sum();
+        self.count_values(length)?;
+        self.reserve(length)?;
+
+        self.replies.array(values.len());
+        values.iter().for_each(|value| self.put_string(*value));
+        Ok(())
+    }
+
+    fn put_string(&mut self, value: Option<StringValue<'_>>) {
+        match value {
+            Some(value) => self.replies.bulk_with(value.len(), |out| value.append_to(out)),
+            None => self.replies.null(),
+        }
     }
 
     pub(super) fn reply_list(&mut self, values: &[Option<&[u8]>]) -> StoreResult {

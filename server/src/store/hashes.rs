@@ -18,7 +18,7 @@ use crate::resp::{REPLY_TOO_LONG, RespVersion};
 pub(super) const SMALL: usize = 128;
 /// The most fields that `HRANDFIELD` repeats.
 const MOST_SAMPLES: u64 = 1 << 20;
-/// A field is drawn among so many that follow a random place. That evens out the gaps between places.
+/// At level 3, a field is drawn among so many that follow a random place. That evens out the gaps between places.
 pub(super) const NEIGHBOURS: usize = 16;
 
 /// The fields of a hash. A clone costs nothing and does not change any more.
@@ -94,7 +94,7 @@ impl Fields {
     pub(super) fn set_at(&mut self, position: u64, name: &[u8], value: &[u8]) -> bool {
         let before = self.records.get(name).map(|field| (field.version(), field.weight()));
         let (position, freed) = before.unwrap_or((position, 0));
-        let field = KeyRecord::new(name, value, None).with_version(position);
+        let field = KeyRecord::field(name, value).with_version(position);
 
         self.bytes = self.bytes - freed + field.weight();
         self.next = self.next.max(position.saturating_add(1));
@@ -108,7 +108,7 @@ impl Fields {
     }
 
     pub(super) fn get(&self, name: &[u8]) -> Option<&[u8]> {
-        self.records.get(name).map(KeyRecord::value)
+        self.records.get(name).map(KeyRecord::field_value)
     }
 
     fn remove(&mut self, name: &[u8]) -> bool {
@@ -196,7 +196,7 @@ impl Fields {
 
         // With a negative count, each field is drawn by itself, and may repeat.
         if wanted > MOST_SAMPLES {
-            return Err(REPLY_TOO_LONG);
+            return Err(run.exceed(REPLY_TOO_LONG));
         }
         run.spend(VISIT * wanted)?;
         let draw = |turn: i64| xxh3_64_with_seed(&turn.to_le_bytes(), seed) % fields.len() as u64;
@@ -215,8 +215,11 @@ impl Fields {
             turn += 1;
 
             let random = xxh3_64_with_seed(&turn.to_le_bytes(), seed);
-            let mut around = self.records.around(random % PLACES);
-            let field = around.nth((random / PLACES) as usize % NEIGHBOURS);
+            let field = if run.level >= 4 {
+                self.records.draw(random)
+            } else {
+                self.records.around(random % PLACES).nth((random / PLACES) as usize % NEIGHBOURS)
+            };
             if let Some(field) = field
                 && (may_repeat || names.insert(field.key()))
             {
@@ -244,7 +247,7 @@ impl Keys {
     ) -> StoreResult {
         let fields = self.fields(key)?;
         match read {
-            HashRead::Get(name) => run.reply_value(fields.get(name)),
+            HashRead::Get(name) => run.reply_value(fields.get(name))?,
             HashRead::GetSome(names) => {
                 let values: Vec<_> = names.iter().map(|name| fields.get(name)).collect();
                 run.reply_list(&values)?;
@@ -274,7 +277,7 @@ impl Keys {
             }
             HashRead::Sample { seed, count: None, .. } => {
                 let found = fields.sample(*seed, -1, run)?;
-                run.reply_value(found.first().map(|field| field.key()));
+                run.reply_value(found.first().map(|field| field.key()))?;
             }
             HashRead::Sample { seed, count: Some(count), values } => {
                 let found = fields.sample(*seed, *count, run)?;
@@ -331,7 +334,7 @@ fn parts<'a>(fields: &[&'a KeyRecord], names: bool, values: bool) -> Vec<Option<
             parts.push(Some(field.key()));
         }
         if values {
-            parts.push(Some(field.value()));
+            parts.push(Some(field.field_value()));
         }
     }
     parts

@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn a_reader_keeps_the_data_that_it_holds() {
         let store = &mut Store::default();
-        let value = |data: &Data| data.keys(0).get(b"key").map(|it| it.value().to_vec());
+        let value = |data: &Data| data.keys(0).get(b"key").map(|it| it.value().to_bytes().to_vec());
         stays(store, vec![set(b"key", b"old")]);
         let held = store.now();
         assert!(!stays(store, vec![set(b"key", b"new")]));

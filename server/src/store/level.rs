@@ -6,13 +6,13 @@
 
 use super::hashes::{HashRead, HashWrite};
 use super::operation::{
-    EndCondition, Expiry, SetCondition, SetReply, StoreOperation as Op, TimeUnit, UnixMillis,
+    EndCondition, Expiry, SetCondition, SetReply, StoreOperation as Op, TimeUnit,
 };
 use super::part::KeyPart;
 use super::restore::RestoreStep;
 use super::strings::{CommonReply, StringWrite};
 
-impl<'a> Op<'a> {
+impl Op<'_> {
     /// The lowest level whose nodes can read the operation, with all its parts.
     pub(crate) fn level(&self) -> u32 {
         match self {
@@ -68,27 +68,6 @@ impl<'a> Op<'a> {
 
             Op::SweepOlder { .. } | Op::PinScript(_) | Op::Publish { .. } => 3,
         }
-    }
-
-    /// The nearest operation that a node of level 0 knows, if there is one. `now` is this node's time of day.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`level` judges the other operations")]
-    pub(crate) fn at_level_zero(self, now: UnixMillis) -> Option<Op<'a>> {
-        let nearest = match self {
-            Op::Set { key, value, condition, expiry: Expiry::After(millis), reply } => {
-                let expiry = Expiry::At(now.saturating_add(millis));
-                Op::Set { key, value, condition, expiry, reply }
-            }
-            Op::Remaining { key, unit } => Op::TimeToLive { key, now, unit },
-            Op::Increment { key, amount } => Op::Add { key, amount },
-            Op::ExpireAfter { key, millis, conditions } if conditions.is_empty() => match millis {
-                ..=0 => Op::Delete(vec![key]),
-                _ => Op::Expire { key, at: Some(now.saturating_add_signed(millis)) },
-            },
-            Op::Sweep(_) => Op::RemoveExpired(now),
-            other => other,
-        };
-
-        if nearest.level() == 0 { Some(nearest) } else { None }
     }
 }
 

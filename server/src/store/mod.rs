@@ -30,6 +30,7 @@ pub(crate) mod replay;
 pub(crate) mod restore;
 pub(crate) mod script_cache;
 mod snapshot;
+mod string_value;
 pub(crate) mod strings;
 pub(crate) mod subscribers;
 #[cfg(test)]
@@ -55,8 +56,7 @@ use self::subscribers::Subscribers;
 use self::waiting::{ReplySender, WaitingClients};
 use crate::resp::LONGEST_REPLY;
 
-/// The address of each node for the others, as `host:port`. It is part of the replicated state, so every
-/// node learns the addresses of new members.
+/// The address of each node for the others, as `host:port`. Only entries of level 0 and 1 have set them.
 pub(crate) type Nodes = BTreeMap<u64, String>;
 
 /// The longest replies that every node builds, and that a session keeps for a retry.
@@ -121,11 +121,6 @@ impl Store {
     /// Follows the moment after which there is something to sweep.
     pub(crate) fn next_sweep(&self) -> watch::Receiver<Option<ClusterMillis>> {
         self.0.next_sweep.subscribe()
-    }
-
-    /// Where the nodes can be reached.
-    pub(crate) fn nodes(&self) -> Arc<Nodes> {
-        Arc::clone(&self.0.nodes.borrow())
     }
 
     /// Follows the addresses of the nodes.

@@ -60,13 +60,13 @@ impl<'a> KeyPart<'a> {
         out: &mut dyn Write,
     ) -> io::Result<()> {
         let key = Bytes::new(record.key());
-        let mut write = |content| {
+        let mut write = |content: PartContent<'_>| {
             let part = KeyPart { database, key, end, version, content };
             write_text(&postcard::to_allocvec(&part).map_err(invalid)?, out)
         };
 
         let Some(fields) = record.fields() else {
-            return write(PartContent::String(Bytes::new(record.value())));
+            return write(PartContent::String(Bytes::new(&record.value().to_bytes())));
         };
 
         let most_bytes = PART_BYTES.max(key.len().min(16 << 20));
@@ -75,14 +75,14 @@ impl<'a> KeyPart<'a> {
         let mut bytes = 0;
         for (position, field) in (0..).zip(fields.in_order()) {
             // Two lengths take up to 8 bytes.
-            let length = field.key().len() + field.value().len() + 8;
+            let length = field.key().len() + field.field_value().len() + 8;
             if bytes > 0 && bytes + length > most_bytes {
                 write(PartContent::Fields(first, std::mem::take(&mut pairs)))?;
                 first = position;
                 bytes = 0;
             }
 
-            pairs.push((Bytes::new(field.key()), Bytes::new(field.value())));
+            pairs.push((Bytes::new(field.key()), Bytes::new(field.field_value())));
             bytes += length;
         }
         write(PartContent::Fields(first, pairs))

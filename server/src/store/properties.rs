@@ -117,7 +117,13 @@ impl<'a> Op<'a> {
 
     /// A bound on the growth that the store would measure. With that much room, it keeps no copy for an undo.
     pub(super) fn most_measured_growth(&self) -> Option<u64> {
-        let Op::WriteHash { key, write } = self else { return None };
+        let (key, write) = match self {
+            Op::WriteHash { key, write } => (key, write),
+            Op::WriteString { key, write: StringWrite::Append(bytes) } => {
+                return Some(weight(key, bytes.len(), false));
+            }
+            _ => return None,
+        };
         let fields = match write {
             HashWrite::Set { pairs, .. } => {
                 pairs.iter().map(|(name, value)| weight(name, value.len(), false)).sum()
@@ -201,7 +207,7 @@ impl<'a> Op<'a> {
         })
     }
 
-    /// The keys whose whole content the operation replies or copies, once for each time. `None` if that does
+    /// The keys whose whole content the operation replies, once for each time. `None` if that does
     /// not describe its work. It then gets a batch of its own, unless `cost.rs` has an estimate.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub(super) fn copied_keys(&self) -> Option<KeyNames<'a>> {
@@ -214,10 +220,9 @@ impl<'a> Op<'a> {
                 SetReply::Done | SetReply::Number => nothing,
             },
             Op::WriteString { write, .. } => match write {
-                StringWrite::SetRange(..) => None,
-                StringWrite::Append(_) | StringWrite::IncrementFloat(_) | StringWrite::Take => {
-                    self.keys()
-                }
+                StringWrite::Append(_) | StringWrite::SetRange(..) => None,
+                StringWrite::IncrementFloat(_) => nothing,
+                StringWrite::Take => self.keys(),
             },
             Op::ReadHash { read, .. } => match read {
                 HashRead::Get(_)

@@ -1,5 +1,7 @@
 //! Executes the operations that change nothing.
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::data::Data;
 use super::entry::ClusterMillis;
 use super::execution::{BatchRun, StoreResult, VISIT, signed};
@@ -7,6 +9,9 @@ use super::keys::Keys;
 use super::operation::{ScanPage, StoreOperation, Text, TimeUnit};
 use super::record::{KeyRecord, PLACES};
 use super::strings;
+
+/// After so many draws that meet a key which has ended, `RANDOMKEY` lists the other keys.
+const MOST_DRAWS: u64 = 64;
 
 impl Data {
     /// Replies to an operation that changes nothing, and ignores any other.
@@ -23,10 +28,12 @@ impl Data {
     ) -> StoreResult {
         let keys = self.keys(run.database);
         match operation {
-            StoreOperation::Get(key) => run.reply_value(keys.string(key)?.map(KeyRecord::value)),
+            StoreOperation::Get(key) => {
+                run.reply_string(keys.string(key)?.map(KeyRecord::value))?
+            }
             StoreOperation::GetAll(names) => {
                 let value = |key: &Text<'_>| keys.string(key).ok()?.map(KeyRecord::value);
-                run.reply_list(&names.iter().map(value).collect::<Vec<_>>())?;
+                run.reply_strings(&names.iter().map(value).collect::<Vec<_>>())?;
             }
             StoreOperation::Exists(names) => {
                 run.reply_count(names.iter().filter(|key| keys.get(key).is_some()).count());
@@ -53,7 +60,7 @@ impl Data {
             }
             StoreOperation::Length(key) => run.reply_count(keys.text(key)?.len()),
             StoreOperation::Range { key, start, end } => {
-                run.reply_value(Some(strings::range(keys.text(key)?, *start, *end)));
+                run.reply_string(Some(strings::range(keys.text(key)?, *start, *end)))?;
             }
             StoreOperation::Common { first, second, reply } => {
                 keys.compare(first, second, *reply, run)?;
@@ -68,11 +75,8 @@ impl Data {
                 run.reply_page(cursor, &names)?;
             }
             StoreOperation::RandomName(seed) => {
-                let mut name = keys.name_from(seed % PLACES, run)?;
-                if name.is_none() {
-                    name = keys.name_from(0, run)?;
-                }
-                run.reply_value(name);
+                let name = keys.random_name(*seed, run)?;
+                run.reply_value(name)?;
             }
             StoreOperation::Time => {
                 let wall = self.wall_time(run.now);
@@ -125,6 +129,13 @@ impl Data {
         !watched.iter().any(|it| self.keys(it.database).has_changed(it.key, it.since, it.existed))
     }
 
+    /// The seed with which a script's `RANDOMKEY` replies a key that is drawn evenly.
+    pub(crate) fn seed_for_script(&self, seed: u64, run: &mut BatchRun<'_>) -> u64 {
+        // The operation itself then fails for lack of work.
+        let drawn = self.keys(run.database).draw(seed, run).unwrap_or_default();
+        drawn.map_or(seed, KeyRecord::place)
+    }
+
     /// Begins the reply of a transaction. Returns its commands, or `None` if a watched key has changed.
     pub(crate) fn begin_transaction<'a, 'b>(
         &self,
@@ -169,6 +180,38 @@ impl Keys {
             .filter(|record| kind.is_none_or(|kind| kind == record.kind()))
             .map(|record| Some(record.key()));
         Ok((names.collect(), cursor))
+    }
+
+    /// The reply of `RANDOMKEY`.
+    ///
+    /// For a script, the seed is the place of a key that its node has drawn. A second draw would give another key
+    /// after any change of the database, and the script would have to run again.
+    fn random_name(&self, seed: u64, run: &mut BatchRun<'_>) -> StoreResult<Option<&[u8]>> {
+        if run.level >= 4 && self.script_time.is_none() {
+            return Ok(self.draw(seed, run)?.map(KeyRecord::key));
+        }
+
+        match self.name_from(seed % PLACES, run)? {
+            None => self.name_from(0, run),
+            name => Ok(name),
+        }
+    }
+
+    /// Any key that has not ended, each with the same probability.
+    fn draw(&self, seed: u64, run: &mut BatchRun<'_>) -> StoreResult<Option<&KeyRecord>> {
+        let random = |turn: u64| xxh3_64_with_seed(&turn.to_le_bytes(), seed);
+        for turn in 0..MOST_DRAWS {
+            run.spend(VISIT)?;
+            let drawn = self.items.draw(random(turn));
+            if drawn.is_none_or(|record| self.is_visible(record)) {
+                return Ok(drawn);
+            }
+        }
+
+        run.spend(VISIT * self.stored() as u64)?;
+        let visible: Vec<_> = self.items.iter().filter(|it| self.is_visible(it)).collect();
+        let position = random(MOST_DRAWS).checked_rem(visible.len() as u64);
+        Ok(position.map(|position| visible[position as usize]))
     }
 
     /// The first name from this place on.

@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::entry::ClusterMillis;
 use super::hashes::Fields;
+use super::string_value::{LONGEST_WHOLE, PagedString, StringValue, overwritten};
 
 /// What a key and an end count beside their bytes. The numbers decide which writes are refused, so they
 /// must be the same in all versions.
@@ -44,15 +45,49 @@ pub(super) struct LongRecord {
 #[derive(Clone)]
 enum SharedContent {
     Text(Arc<[u8]>),
+    Pages(PagedString),
     Hash(Fields),
 }
 
 impl KeyRecord {
+    /// A key that holds a string.
     pub(super) fn new(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> KeyRecord {
+        match value.len() {
+            ..=LONGEST_WHOLE => KeyRecord::whole(key, value, end),
+            _ => KeyRecord::long(key, SharedContent::Pages(value.into()), end),
+        }
+    }
+
+    /// A field of a hash. No command edits a part of its value, so it has no pages.
+    pub(super) fn field(name: &[u8], value: &[u8]) -> KeyRecord {
+        KeyRecord::whole(name, value, None)
+    }
+
+    fn whole(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> KeyRecord {
         match value.len() {
             ..=SHORT => KeyRecord::Short(packed(key, value, end).into()),
             _ => KeyRecord::long(key, SharedContent::Text(value.into()), end),
         }
+    }
+
+    /// A key that holds `old`, with `bytes` from `offset` on. Zeros fill a gap before them.
+    pub(super) fn edited(
+        key: &[u8],
+        old: StringValue<'_>,
+        offset: usize,
+        bytes: &[u8],
+        end: Option<ClusterMillis>,
+    ) -> KeyRecord {
+        let mut pages = match old {
+            StringValue::Whole(old) if offset + bytes.len() <= LONGEST_WHOLE => {
+                return KeyRecord::new(key, &overwritten(old, offset, bytes), end);
+            }
+            StringValue::Whole(old) => PagedString::from(old),
+            StringValue::Paged { string, .. } => string.clone(),
+        };
+
+        pages.write(offset, bytes);
+        KeyRecord::long(key, SharedContent::Pages(pages), end)
     }
 
     pub(super) fn hash(key: &[u8], fields: Fields, end: Option<ClusterMillis>) -> KeyRecord {
@@ -65,7 +100,7 @@ impl KeyRecord {
 
     pub(super) fn with_key(&self, key: &[u8]) -> KeyRecord {
         match self {
-            KeyRecord::Short(_) => KeyRecord::new(key, self.value(), self.end()),
+            KeyRecord::Short(bytes) => KeyRecord::new(key, &bytes[key_end(bytes)..], self.end()),
             KeyRecord::Long(long) => KeyRecord::long(key, long.content.clone(), self.end()),
         }
     }
@@ -92,21 +127,27 @@ impl KeyRecord {
     }
 
     /// The string. It is empty if the key holds a hash.
-    pub(super) fn value(&self) -> &[u8] {
+    pub(super) fn value(&self) -> StringValue<'_> {
         match self {
-            KeyRecord::Short(bytes) => &bytes[key_end(bytes)..],
+            KeyRecord::Short(bytes) => StringValue::Whole(&bytes[key_end(bytes)..]),
             KeyRecord::Long(long) => match &long.content {
-                SharedContent::Text(value) => value,
-                SharedContent::Hash(_) => &[],
+                SharedContent::Text(value) => StringValue::Whole(value),
+                SharedContent::Pages(pages) => pages.value(),
+                SharedContent::Hash(_) => StringValue::EMPTY,
             },
         }
+    }
+
+    /// The value of a [field](KeyRecord::field).
+    pub(super) fn field_value(&self) -> &[u8] {
+        self.value().whole().expect("a field has no pages")
     }
 
     pub(super) fn fields(&self) -> Option<&Fields> {
         match self {
             KeyRecord::Long(long) => match &long.content {
                 SharedContent::Hash(fields) => Some(fields),
-                SharedContent::Text(_) => None,
+                SharedContent::Text(_) | SharedContent::Pages(_) => None,
             },
             KeyRecord::Short(_) => None,
         }
@@ -116,7 +157,7 @@ impl KeyRecord {
         let KeyRecord::Long(long) = self else { return None };
         match &mut Arc::make_mut(long).content {
             SharedContent::Hash(fields) => Some(fields),
-            SharedContent::Text(_) => None,
+            SharedContent::Text(_) | SharedContent::Pages(_) => None,
         }
     }
 

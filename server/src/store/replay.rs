@@ -1,9 +1,12 @@
-//! Repeats the calls of a script in an entry of level 3, some time after the script ran.
+//! Repeats the calls of a script in an entry of level 3 or higher, some time after the script ran.
 //!
 //! The calls see the keys as of the entry, and each time to live counts from the entry. `TIME` and `PTTL`
 //! answer as they did to the script. If only keys that have ended meanwhile differ, the verdict is
 //! [`EXPIRED`]. After two of these, the script is *late*: its calls see the keys as of its start. Otherwise a
 //! script that lists keys with short lives would never succeed.
+//!
+//! Other clients may have seen that such a key has ended. So from level 4 on, a late script sees it only if
+//! the script cannot bring it back, or act on its value: see [`ScriptBatch::may_see_ended_keys`].
 
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -36,6 +39,7 @@ struct ReplayRules {
     delay: u64,
     /// Whether the ends that the script has read must be exactly the same.
     compares_ends: bool,
+    level: u32,
     limit: u64,
 }
 
@@ -54,13 +58,19 @@ impl Data {
     pub(crate) fn after_script(
         &self,
         script: ScriptBatch<'_>,
+        level: u32,
         limit: u64,
         undelayed: &mut Option<Data>,
     ) -> StoreResult<Data> {
         let mut seen = None;
         if let Some(data) = undelayed {
-            let as_seen =
-                ReplayRules { rewinds: true, delay: 0, compares_ends: true, limit: u64::MAX };
+            let as_seen = ReplayRules {
+                rewinds: true,
+                delay: 0,
+                compares_ends: true,
+                level,
+                limit: u64::MAX,
+            };
             data.generation = self.generation;
             seen = Some(data.replay(script, as_seen)?);
         }
@@ -70,14 +80,14 @@ impl Data {
             return Err(EXPIRED);
         }
 
-        let rules =
-            ReplayRules { rewinds: script.is_late, delay, compares_ends: seen.is_none(), limit };
+        let rewinds = script.is_late && (level < 4 || script.may_see_ended_keys());
+        let rules = ReplayRules { rewinds, delay, compares_ends: seen.is_none(), level, limit };
         match self.replay(script, rules) {
             Ok(after) => {
                 *undelayed = seen;
                 Ok(after)
             }
-            Err(CONFLICT) if !script.is_late && delay > 0 => {
+            Err(CONFLICT) if !rewinds && delay > 0 => {
                 let as_late = ReplayRules { rewinds: true, ..rules };
                 let only_ends_differ = self.replay(script, as_late).is_ok();
                 Err(if only_ends_differ { EXPIRED } else { CONFLICT })
@@ -98,6 +108,7 @@ impl Data {
         let mut room = |length| length <= LONGEST_REPLY;
         let mut run = BatchRun::new(RespVersion::Resp2, 0, script.time, &mut room);
         run.delay = rules.delay;
+        run.level = rules.level;
 
         data.set_script_time(Some(script.time));
         for call in script.calls {
@@ -117,6 +128,20 @@ impl Data {
 }
 
 impl ScriptBatch<'_> {
+    /// Whether the script changes nothing that a client can read, or only lists keys and deletes them.
+    fn may_see_ended_keys(&self) -> bool {
+        let operations = || self.calls.iter().map(|call| &call.operation);
+        let only_reads = |operation: &StoreOperation<'_>| {
+            operation.is_read() || matches!(operation, StoreOperation::LoadScript(_))
+        };
+        let lists_or_deletes = |operation: &StoreOperation<'_>| {
+            matches!(operation, StoreOperation::Delete(_))
+                || (only_reads(operation) && !operation.names_keys())
+        };
+
+        operations().all(only_reads) || operations().all(lists_or_deletes)
+    }
+
     fn reads_clock_and_writes(&self) -> bool {
         self.calls.iter().any(|call| call.operation == StoreOperation::Time)
             && self.calls.iter().any(|call| !call.operation.is_read())

@@ -51,7 +51,13 @@ impl StagedRestore {
 }
 
 impl Data {
-    pub(super) fn restore(&mut self, id: u64, step: &RestoreStep<'_>) -> Result<(), String> {
+    /// Takes a step for an entry of this level. From level 4 on, the last step returns the number of restored keys.
+    pub(super) fn restore(
+        &mut self,
+        id: u64,
+        step: &RestoreStep<'_>,
+        level: u32,
+    ) -> Result<Option<usize>, String> {
         let needs_empty_cluster = matches!(
             step,
             RestoreStep::Begin { overwrite: false } | RestoreStep::Finish { overwrite: false }
@@ -65,7 +71,7 @@ impl Data {
 
         if let RestoreStep::Begin { .. } = step {
             self.restore = Some(StagedRestore::new(id, self.time()));
-            return Ok(());
+            return Ok(None);
         }
 
         // The restore leaves the data here, and returns only after a step that adds keys.
@@ -85,17 +91,25 @@ impl Data {
                     part.load(end, 0, &mut restore.databases);
                 }
             }
-            RestoreStep::Finish { .. } => {
-                for (database, keys) in (0..).zip(restore.databases) {
-                    self.keys_mut(database).merge(keys);
-                }
-                return Ok(());
-            }
-            RestoreStep::Begin { .. } | RestoreStep::Abandon => return Ok(()),
+            RestoreStep::Finish { .. } => return Ok(self.finish_restore(*restore, level)),
+            RestoreStep::Begin { .. } | RestoreStep::Abandon => return Ok(None),
         }
 
         restore.used = self.time();
         self.restore = Some(restore);
-        Ok(())
+        Ok(None)
+    }
+
+    fn finish_restore(&mut self, restore: StagedRestore, level: u32) -> Option<usize> {
+        let mut restored = 0;
+        for (database, mut keys) in (0..).zip(restore.databases) {
+            // A key that has ended must not replace a live one.
+            if level >= 4 {
+                keys.sweep(self.time(), usize::MAX);
+            }
+            restored += keys.stored();
+            self.keys_mut(database).merge(keys);
+        }
+        if level >= 4 { Some(restored) } else { None }
     }
 }

@@ -10,6 +10,7 @@
 //!  with pinned scripts             "qrt-kv 5"   the same, each of these scripts like the rest, and the length 0
 //! ```
 
+use std::borrow::Cow;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::backup::{
-    self, invalid, number, read_keys, read_parts, read_text, write_keys, write_text,
+    self, SavedKey, invalid, number, read_keys, read_parts, read_text, write_keys, write_text,
 };
 use super::data::{DATABASES, Data};
 use super::effects::KeyReservation;
@@ -51,7 +52,7 @@ impl Data {
         strings.retain(|record| first.is_visible(record) && record.fields().is_none());
 
         let addresses = encode(&*self.nodes);
-        let keys = strings.iter().map(|it| (it.key(), it.value(), self.wall_end(it)));
+        let keys = strings.iter().map(|it| saved(it, self.wall_end(it)));
         let further = (self.len() - strings.len()) as u64;
         let parts = |out: &mut dyn Write| self.write_further_keys(out);
         backup::write(&addresses, strings.len(), keys, further, parts, out)
@@ -73,6 +74,10 @@ impl Data {
     fn wall_end(&self, record: &KeyRecord) -> Option<UnixMillis> {
         record.end().map(|end| self.wall_time(end))
     }
+}
+
+fn saved(record: &KeyRecord, end: Option<u64>) -> SavedKey<Cow<'_, [u8]>> {
+    (record.key().into(), record.value().to_bytes(), end)
 }
 
 pub(super) fn write(data: &Data, out: &mut dyn Write) -> io::Result<()> {
@@ -205,7 +210,7 @@ fn put_keys(
     out: &mut impl Write,
 ) -> io::Result<()> {
     if format != GROUPED {
-        let keys = databases[0].sorted().into_iter().map(|it| (it.key(), it.value(), it.end()));
+        let keys = databases[0].sorted().into_iter().map(|it| saved(it, it.end()));
         return write_keys(databases[0].stored(), keys, out);
     }
 

@@ -7,10 +7,14 @@ use super::execution::{BatchRun, StoreResult, WRONG_TYPE, signed};
 use super::keys::Keys;
 use super::operation::Text;
 use super::record::KeyRecord;
+use super::string_value::{LONGEST_WHOLE, PAGE_BYTES, StringValue};
 use crate::resp::request::LONGEST_REQUEST;
 
 /// The most cells of the table of `LCS`: the product of both lengths.
 const MOST_CELLS: usize = 1 << 24;
+const TOO_MANY_CELLS: &str =
+    "ERR the strings are too long for LCS: the product of their lengths may be 16 Mi";
+const TOO_LONG: &str = "ERR string exceeds maximum allowed size: a key and its value have 32 MiB";
 
 /// An operation that changes a string. It is part of the log's format.
 #[derive(Clone, Serialize, Deserialize, PartialEq, Eq, Debug)]
@@ -43,8 +47,8 @@ impl Keys {
     }
 
     /// The string of a key. It is empty if the key is absent.
-    pub(super) fn text(&self, key: &[u8]) -> StoreResult<&[u8]> {
-        Ok(self.string(key)?.map_or(&[], KeyRecord::value))
+    pub(super) fn text(&self, key: &[u8]) -> StoreResult<StringValue<'_>> {
+        Ok(self.string(key)?.map_or(StringValue::EMPTY, KeyRecord::value))
     }
 
     pub(super) fn write_string(
@@ -55,32 +59,61 @@ impl Keys {
     ) -> StoreResult {
         let record = self.string(key)?;
         let before = record.map(KeyRecord::value);
-        let end = record.and_then(KeyRecord::end);
-        let old = before.unwrap_or_default();
+        let length = before.map_or(0, StringValue::len);
 
         match write {
-            StringWrite::Append(bytes) => {
-                let value = overwritten(key, old, old.len() as u64, bytes, run)?;
-                self.put(KeyRecord::new(key, &value, end));
-                run.reply_count(value.len());
-            }
-            StringWrite::SetRange(_, bytes) if bytes.is_empty() => run.reply_count(old.len()),
-            StringWrite::SetRange(offset, bytes) => {
-                let value = overwritten(key, old, *offset, bytes, run)?;
-                self.put(KeyRecord::new(key, &value, end));
-                run.reply_count(value.len());
-            }
+            StringWrite::Append(bytes) => self.edit(key, length as u64, bytes, run)?,
+            StringWrite::SetRange(_, bytes) if bytes.is_empty() => run.reply_count(length),
+            StringWrite::SetRange(offset, bytes) => self.edit(key, *offset, bytes, run)?,
             StringWrite::IncrementFloat(amount) => {
                 let invalid = "ERR value is not a valid float";
-                let sum = decimal::sum(before.unwrap_or(b"0"), amount, invalid)?;
+                let old = before.map_or(Some(&b"0"[..]), StringValue::whole).ok_or(invalid)?;
+                let sum = decimal::sum(old, amount, invalid)?;
+
+                let end = record.and_then(KeyRecord::end);
                 self.put(KeyRecord::new(key, sum.as_bytes(), end));
                 run.replies.bulk(sum);
             }
             StringWrite::Take => {
-                run.reply_value(before);
+                run.reply_string(before)?;
                 self.remove(key);
             }
         }
+        Ok(())
+    }
+
+    /// Overwrites the key's string from `offset` on, and replies its new length.
+    fn edit(
+        &mut self,
+        key: &[u8],
+        offset: u64,
+        bytes: &[u8],
+        run: &mut BatchRun<'_>,
+    ) -> StoreResult {
+        if offset.saturating_add((key.len() + bytes.len()) as u64) > LONGEST_REQUEST as u64 {
+            return Err(run.exceed(TOO_LONG));
+        }
+
+        let record = self.get(key);
+        let old = record.map_or(StringValue::EMPTY, KeyRecord::value);
+        let offset = offset as usize;
+        let length = old.len().max(offset + bytes.len());
+
+        // Before level 4, an edit counts as a copy of the whole string.
+        let has_pages = old.len() > LONGEST_WHOLE;
+        let copied = match run.level {
+            ..4 => length,
+            _ if has_pages => bytes.len() + PAGE_BYTES,
+            _ => length.min(LONGEST_WHOLE + bytes.len()),
+        };
+        run.spend(2 * copied as u64)?;
+
+        // The new record shares most pages with the old one, so little is freed.
+        let discarded = self.discarded;
+        self.put(KeyRecord::edited(key, old, offset, bytes, record.and_then(KeyRecord::end)));
+        self.discarded = discarded.wrapping_add(bytes.len() as u64);
+
+        run.reply_count(length);
         Ok(())
     }
 
@@ -96,7 +129,14 @@ impl Keys {
             return Err("ERR The specified keys must contain string values");
         };
 
-        let pieces = common_pieces(first, second, run)?;
+        let cells = (first.len() + 1).saturating_mul(second.len() + 1);
+        if cells > MOST_CELLS {
+            return Err(run.exceed(TOO_MANY_CELLS));
+        }
+        run.spend(16 * cells as u64)?;
+
+        let first = first.to_bytes();
+        let pieces = common_pieces(&first, &second.to_bytes());
         match reply {
             CommonReply::Length => run.reply_count(total_length(&pieces)),
             CommonReply::Text => {
@@ -104,7 +144,7 @@ impl Keys {
                 for piece in pieces.iter().rev() {
                     text.extend_from_slice(&first[piece.starts[0]..][..piece.length]);
                 }
-                run.reply_value(Some(&text));
+                run.reply_value(Some(&text))?;
             }
             CommonReply::Pieces { least, lengths } => reply_pieces(&pieces, least, lengths, run)?,
         }
@@ -112,30 +152,8 @@ impl Keys {
     }
 }
 
-/// The key's value `old`, with `bytes` from `offset` on. Zeros fill a gap before them.
-fn overwritten(
-    key: &[u8],
-    old: &[u8],
-    offset: u64,
-    bytes: &[u8],
-    run: &mut BatchRun<'_>,
-) -> StoreResult<Vec<u8>> {
-    if offset.saturating_add((key.len() + bytes.len()) as u64) > LONGEST_REQUEST as u64 {
-        return Err("ERR string exceeds maximum allowed size: a key and its value have 32 MiB");
-    }
-
-    let range = offset as usize..offset as usize + bytes.len();
-    let length = old.len().max(range.end);
-    run.spend(2 * length as u64)?;
-
-    let mut value = vec![0; length];
-    value[..old.len()].copy_from_slice(old);
-    value[range].copy_from_slice(bytes);
-    Ok(value)
-}
-
 /// The bytes from `start` to `end`, both included. A negative position counts from the end.
-pub(super) fn range(text: &[u8], start: i64, end: i64) -> &[u8] {
+pub(super) fn range(text: StringValue<'_>, start: i64, end: i64) -> StringValue<'_> {
     let length = signed(text.len() as u64);
     let position = |at: i64| if at < 0 { (length + at).max(0) } else { at };
     let from = position(start);
@@ -143,7 +161,7 @@ pub(super) fn range(text: &[u8], start: i64, end: i64) -> &[u8] {
 
     // Two negative positions in the wrong order may both have become 0.
     let is_empty = from > to || (start < 0 && end < start);
-    if is_empty { &[] } else { &text[from as usize..=to as usize] }
+    if is_empty { StringValue::EMPTY } else { text.part(from as usize..to as usize + 1) }
 }
 
 /// Bytes of the longest common subsequence that are adjacent in both strings.
@@ -189,23 +207,12 @@ fn reply_pieces(
 }
 
 /// The pieces of the longest common subsequence, from the last one on.
-fn common_pieces(
-    first: &[u8],
-    second: &[u8],
-    run: &mut BatchRun<'_>,
-) -> StoreResult<Vec<CommonPiece>> {
+fn common_pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
     let width = second.len() + 1;
-    let cells = width.saturating_mul(first.len() + 1);
-    if cells > MOST_CELLS {
-        return Err(
-            "ERR the strings are too long for LCS: the product of their lengths may be 16 Mi",
-        );
-    }
-    run.spend(16 * cells as u64)?;
 
     // For each two prefixes, the length of their longest common subsequence.
     // It fits, because the shorter string has at most 4,096 bytes.
-    let mut longest = vec![0_u16; cells];
+    let mut longest = vec![0_u16; width * (first.len() + 1)];
     for (row, one) in (1..).zip(first) {
         for (cell, other) in (row * width + 1..).zip(second) {
             longest[cell] = if one == other {
@@ -234,5 +241,5 @@ fn common_pieces(
             column -= 1;
         }
     }
-    Ok(pieces)
+    pieces
 }

@@ -147,14 +147,17 @@ fn an_entry_of_level_0_with_a_huge_reply_applies_its_writes() {
 /// Otherwise a short entry could keep every node copying for hours.
 #[test]
 fn a_new_end_does_not_copy_a_long_value() {
-    let (mut store, big, key) = (Store::default(), "x".repeat(1 << 20), text("big"));
+    let (mut store, big, key) = (Store::default(), "x".repeat(1 << 16), text("big"));
     at(&mut store, 1, vec![set("big", &big, Expiry::Never)]);
     let before = store.now();
     let changes =
         vec![Op::ExpireAfter { key, millis: 9, conditions: vec![] }, Op::Expire { key, at: None }];
     assert_eq!(at(&mut store, 1, changes), ":1 :1 ");
-    let place = |data: &Data| data.keys(0).get(key).map(|record| record.value().as_ptr());
-    assert_eq!(place(&store.now()), place(&before));
+    let place = |data: &Data| data.keys(0).get(key)?.value().whole().map(<[u8]>::as_ptr);
+    assert_eq!(
+        place(&store.now()).expect("the value has no pages"),
+        place(&before).expect("nor had it")
+    );
 }
 
 #[test]
@@ -198,24 +201,6 @@ fn a_restore_shows_all_its_keys_at_once_and_expires_if_it_stalls() {
         "+OK +OK *3 $1 1 $-1 $1 1 "
     );
     assert_eq!(at(&mut store, 999_999, vec![finish, look]), "+OK *3 $1 2 $1 2 $1 1 ");
-}
-
-#[test]
-fn a_key_that_has_expired_in_a_backup_still_overwrites_a_live_key() {
-    let mut store = Store::default();
-    at(&mut store, 1, vec![set("a", "1", Expiry::Never), set("b", "1", Expiry::Never)]);
-
-    // The restore runs when the time of day is 1,100.
-    let expired = (text("a"), text("2"), Some(1_050));
-    let alive = (text("b"), text("2"), Some(1_500));
-    let operations = vec![
-        restore(RestoreStep::Begin { overwrite: true }),
-        restore(RestoreStep::Keys(vec![expired, alive])),
-        restore(RestoreStep::Finish { overwrite: true }),
-        Op::GetAll(["a", "b"].map(text).into()),
-    ];
-
-    assert_eq!(at(&mut store, 100, operations), "+OK +OK +OK *2 $-1 $1 2 ");
 }
 
 fn operation() -> impl Strategy<Value = Op<'static>> {

@@ -18,7 +18,6 @@ const LEAF_RECORDS: usize = 24;
 #[derive(Clone, Default)]
 pub(super) struct RecordSet {
     root: TrieNode,
-    len: usize,
 }
 
 #[derive(Clone, Default)]
@@ -27,19 +26,20 @@ enum TrieNode {
     Empty,
     /// In the order of places, and then of keys.
     Leaf(Arc<[(u64, KeyRecord)]>),
-    Branch(Arc<[TrieNode; CHILDREN]>),
+    /// The children, and the number of all records below them.
+    Branch(Arc<[TrieNode; CHILDREN]>, usize),
 }
 
 impl RecordSet {
     pub(super) fn len(&self) -> usize {
-        self.len
+        self.root.len()
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&KeyRecord> {
         let place = place(key);
         let mut node = &self.root;
         let mut bits = PLACE_BITS;
-        while let TrieNode::Branch(children) = node {
+        while let TrieNode::Branch(children, _) = node {
             bits -= DIGIT_BITS;
             node = &children[digit(place, bits)];
         }
@@ -62,7 +62,7 @@ impl RecordSet {
                     let at = search(records, place, key).ok()?;
                     return Some(&mut Arc::make_mut(records)[at].1);
                 }
-                TrieNode::Branch(children) => {
+                TrieNode::Branch(children, _) => {
                     bits -= DIGIT_BITS;
                     node = &mut Arc::make_mut(children)[digit(place, bits)];
                 }
@@ -71,17 +71,31 @@ impl RecordSet {
     }
 
     pub(super) fn insert(&mut self, record: KeyRecord) {
-        let is_new = self.root.insert(PLACE_BITS, record.place(), record);
-        self.len += usize::from(is_new);
+        self.root.insert(PLACE_BITS, record.place(), record);
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
-        let was_there = self.root.remove(PLACE_BITS, place(key), key);
-        self.len -= usize::from(was_there);
+        self.root.remove(PLACE_BITS, place(key), key);
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &KeyRecord> {
         self.from(0).map(|(_, record)| record)
+    }
+
+    /// The record that a random number chooses, each with the same probability. `None` if there is none.
+    /// The choice depends only on the records, not on the shape of the trie, which differs from node to node.
+    pub(super) fn draw(&self, random: u64) -> Option<&KeyRecord> {
+        let mut position = random.checked_rem(self.len() as u64)? as usize;
+        let mut node = &self.root;
+
+        while let TrieNode::Branch(children, _) = node {
+            for child in children.iter() {
+                node = child;
+                let Some(beyond) = position.checked_sub(child.len()) else { break };
+                position = beyond;
+            }
+        }
+        Some(&node.records()[position].1)
     }
 
     /// The records from this place on, and then all records.
@@ -118,7 +132,7 @@ impl RecordSet {
         let mut later = Vec::new();
         let mut node = &self.root;
         let mut bits = PLACE_BITS;
-        while let TrieNode::Branch(children) = node {
+        while let TrieNode::Branch(children, _) = node {
             bits -= DIGIT_BITS;
             later.push(children[digit(cursor, bits) + 1..].iter());
             node = &children[digit(cursor, bits)];
@@ -127,7 +141,7 @@ impl RecordSet {
         let leaves = std::iter::from_fn(move || {
             loop {
                 match later.last_mut()?.next() {
-                    Some(TrieNode::Branch(children)) => later.push(children.iter()),
+                    Some(TrieNode::Branch(children, _)) => later.push(children.iter()),
                     Some(leaf) => return Some(leaf.records()),
                     None => drop(later.pop()),
                 }
@@ -145,6 +159,10 @@ impl TrieNode {
         if let TrieNode::Leaf(records) = self { records } else { &[] }
     }
 
+    fn len(&self) -> usize {
+        if let TrieNode::Branch(_, len) = self { *len } else { self.records().len() }
+    }
+
     fn leaf(records: impl Iterator<Item = (u64, KeyRecord)>) -> TrieNode {
         let records: Arc<[_]> = records.collect();
         if records.is_empty() { TrieNode::Empty } else { TrieNode::Leaf(records) }
@@ -152,9 +170,11 @@ impl TrieNode {
 
     /// Returns whether the key is new.
     fn insert(&mut self, bits: u32, place: u64, record: KeyRecord) -> bool {
-        if let TrieNode::Branch(children) = self {
+        if let TrieNode::Branch(children, len) = self {
             let bits = bits - DIGIT_BITS;
-            return Arc::make_mut(children)[digit(place, bits)].insert(bits, place, record);
+            let is_new = Arc::make_mut(children)[digit(place, bits)].insert(bits, place, record);
+            *len += usize::from(is_new);
+            return is_new;
         }
 
         let at = match (search(self.records(), place, record.key()), &mut *self) {
@@ -170,7 +190,7 @@ impl TrieNode {
         if self.records().len() < LEAF_RECORDS || bits == 0 {
             *self = TrieNode::leaf(records);
         } else {
-            let mut branch = TrieNode::Branch(Arc::default());
+            let mut branch = TrieNode::Branch(Arc::default(), 0);
             for (place, record) in records {
                 branch.insert(bits, place, record);
             }
@@ -181,7 +201,7 @@ impl TrieNode {
 
     /// Returns whether the key was there.
     fn remove(&mut self, bits: u32, place: u64, key: &[u8]) -> bool {
-        let TrieNode::Branch(children) = self else {
+        let TrieNode::Branch(children, len) = self else {
             let Ok(at) = search(self.records(), place, key) else { return false };
             let (before, after) = self.records().split_at(at);
             *self = TrieNode::leaf(before.iter().chain(&after[1..]).cloned());
@@ -191,13 +211,10 @@ impl TrieNode {
         let children = Arc::make_mut(children);
         let bits = bits - DIGIT_BITS;
         let was_there = children[digit(place, bits)].remove(bits, place, key);
+        *len -= usize::from(was_there);
 
-        // A branch with few records becomes a leaf again. A child that is a branch counts as too many.
-        let size = |child: &TrieNode| match child {
-            TrieNode::Branch(_) => LEAF_RECORDS,
-            _ => child.records().len(),
-        };
-        if children.iter().map(size).sum::<usize>() <= LEAF_RECORDS / 2 {
+        // A branch with few records becomes a leaf again. By then, its children are leaves too.
+        if *len <= LEAF_RECORDS / 2 {
             *self = TrieNode::leaf(children.iter().flat_map(TrieNode::records).cloned());
         }
         was_there
@@ -224,7 +241,10 @@ mod tests {
     use super::*;
 
     fn pairs<'a>(records: impl IntoIterator<Item = &'a KeyRecord>) -> Vec<(Vec<u8>, Vec<u8>)> {
-        records.into_iter().map(|record| (record.key().to_vec(), record.value().to_vec())).collect()
+        records
+            .into_iter()
+            .map(|record| (record.key().to_vec(), record.field_value().to_vec()))
+            .collect()
     }
 
     proptest! {
@@ -250,9 +270,11 @@ mod tests {
                     set.remove(&key);
                     model.remove(&(place(&key), key));
                 }
-                prop_assert_eq!(set.get(&key).map(|record| record.value()[0]), value);
+                prop_assert_eq!(set.get(&key).map(|record| record.field_value()[0]), value);
             }
             let (before, expected) = (set.clone(), model.into_values().collect::<Vec<_>>());
+            let drawn = (0..set.len() as u64).filter_map(|random| set.draw(random));
+            prop_assert_eq!(&pairs(drawn), &expected);
             let (mut scanned, mut cursor) = (Vec::new(), Some(0));
             while let Some(from) = cursor {
                 let (page, next) = set.page(from, count, 3);

@@ -9,6 +9,7 @@ use super::execution::{BatchRun, StoreResult};
 use super::keys::Keys;
 use super::operation::{EndCondition, Expiry, SetCondition, SetReply, StoreOperation, Text};
 use super::record::KeyRecord;
+use super::string_value::StringValue;
 use crate::resp::request::{LONGEST_REQUEST, integer};
 
 /// A key may always get a name of this length. With its value, it then still fits into a backup.
@@ -107,7 +108,7 @@ impl Data {
                 match reply {
                     SetReply::Done if holds => run.replies.ok(),
                     SetReply::Done => run.replies.null(),
-                    SetReply::Before => run.reply_value(before.map(KeyRecord::value)),
+                    SetReply::Before => run.reply_string(before.map(KeyRecord::value))?,
                     SetReply::Number => run.replies.integer(holds.into()),
                 }
 
@@ -136,16 +137,18 @@ impl Data {
                 run.reply_count(removed);
             }
             StoreOperation::DeleteIfEqual { key, expected } => {
-                let holds = keys.string(key)?.is_some_and(|it| it.value() == &expected[..]);
+                let holds = keys.string(key)?.is_some_and(|it| it.value().equals(expected));
                 let is_removed = holds && keys.remove(key);
                 run.replies.integer(is_removed.into());
             }
             StoreOperation::Add { key, amount } => {
-                let lenient = |text: &[u8]| std::str::from_utf8(text).ok()?.parse().ok();
+                let lenient = |text: StringValue<'_>| {
+                    std::str::from_utf8(&text.to_bytes()).ok()?.parse().ok()
+                };
                 run.replies.integer(keys.add(key, *amount, lenient)?);
             }
             StoreOperation::Increment { key, amount } => {
-                run.replies.integer(keys.add(key, *amount, integer)?);
+                run.replies.integer(keys.add(key, *amount, |text| integer(text.whole()?))?);
             }
             StoreOperation::Expire { key, at } => {
                 // `PERSIST` counts only a key that had an end.
@@ -170,7 +173,7 @@ impl Data {
             }
             StoreOperation::GetAndExpire { key, .. } => {
                 let record = keys.string(key)?;
-                run.reply_value(record.map(KeyRecord::value));
+                run.reply_string(record.map(KeyRecord::value))?;
 
                 if let Some(end) = end {
                     keys.expire(key, end, run.now, &[]);
@@ -209,10 +212,12 @@ impl Data {
                 };
             }
             StoreOperation::Restore { id, step } => {
-                if let Err(error) = self.restore(*id, step) {
-                    run.replies.error(&error);
-                    return Ok(());
+                match self.restore(*id, step, run.level) {
+                    Ok(None) => run.replies.ok(),
+                    Ok(Some(restored)) => run.reply_count(restored),
+                    Err(error) => run.replies.error(&error),
                 }
+                return Ok(());
             }
             StoreOperation::Rename { from, to, replace } => {
                 if !self.has(run.database, from) {
@@ -248,7 +253,9 @@ impl Data {
                 }
             }
             StoreOperation::LoadScript(source) => self.scripts.load(source),
-            StoreOperation::PinScript(source) => self.scripts.pin(source)?,
+            StoreOperation::PinScript(source) => {
+                self.scripts.pin(source).map_err(|error| run.exceed(error))?;
+            }
             StoreOperation::FlushScripts => self.scripts = Default::default(),
             StoreOperation::Reserve { holder, places } => self.reserve(*holder, places.clone())?,
             StoreOperation::Publish { channel, payload } => {
@@ -277,14 +284,14 @@ impl Data {
         database: u8,
         to: Text<'_>,
         replace: bool,
-        run: &BatchRun<'_>,
+        run: &mut BatchRun<'_>,
     ) -> StoreResult<bool> {
         if !replace && self.has(database, to) {
             return Ok(false);
         }
         let Some(record) = self.keys(run.database).get(from) else { return Ok(false) };
         if to.len() > MODEST_NAME && to.len() + record.content_bytes() > LONGEST_REQUEST {
-            return Err("ERR the new name is too long: a key and its value have 32 MiB");
+            return Err(run.exceed("ERR the new name is too long: a key and its value have 32 MiB"));
         }
 
         let record = record.with_key(to);
@@ -305,7 +312,7 @@ impl Keys {
         &mut self,
         key: &[u8],
         amount: i64,
-        parse: impl Fn(&[u8]) -> Option<i64>,
+        parse: impl Fn(StringValue<'_>) -> Option<i64>,
     ) -> StoreResult<i64> {
         let before = self.string(key)?;
         let number = before.map_or(Some(0), |record| parse(record.value()));
@@ -348,12 +355,12 @@ impl Keys {
 }
 
 impl SetCondition<'_> {
-    fn holds(&self, before: Option<&[u8]>) -> bool {
+    fn holds(&self, before: Option<StringValue<'_>>) -> bool {
         match self {
             SetCondition::Always => true,
             SetCondition::Absent => before.is_none(),
             SetCondition::Present => before.is_some(),
-            SetCondition::Equal(expected) => before == Some(&expected[..]),
+            SetCondition::Equal(expected) => before.is_some_and(|it| it.equals(expected)),
         }
     }
 }

@@ -60,14 +60,14 @@ fn examples(table: &[(u64, &[&'static str])]) -> Vec<(u64, &'static str)> {
 pub(crate) fn send_all(cluster: &Cluster, witness: u64) {
     let level = cluster.status(1)["level"].as_u64().expect("node 1 runs today's program");
     let send = |needed: u64, requests: &str| {
-        let replies = replies(cluster, level, &requests.replace("DIGEST", DIGEST));
+        let replies = replies(cluster, &requests.replace("DIGEST", DIGEST));
         let error = replies.lines().find(|line| line.starts_with('-'));
         let is_refused = error.is_some_and(|it| it.ends_with("needs all nodes to be upgraded"));
         let is_right = if needed > level { is_refused } else { error.is_none() };
         assert!(is_right, "{requests} needs level {needed}, and got at level {level}: {replies}");
         let [own, other] = [1, witness].map(|id| {
             let stopped = || panic!("node {id} has stopped at {requests}. Is its level too low?");
-            content(cluster, id, level).unwrap_or_else(stopped)
+            content(cluster, id).unwrap_or_else(stopped)
         });
         assert_eq!(own, other, "the nodes differ after {requests}");
     };
@@ -81,13 +81,12 @@ pub(crate) fn send_all(cluster: &Cluster, witness: u64) {
     examples(OTHERS).into_iter().for_each(|(needed, example)| send(needed, example));
 }
 
-/// The replies of node 1. The requests find the string `s`, the hash `h` from level 2 on, and no key `t`.
-fn replies(cluster: &Cluster, level: u64, requests: &str) -> String {
-    let hash = if level < 2 { "" } else { "; HSET h f 1" };
-    let keys = format!("DEL s t h; SET s 1 EX 1000{hash}");
+/// The replies of node 1. The requests find the string `s`, the hash `h`, and no key `t`.
+fn replies(cluster: &Cluster, requests: &str) -> String {
+    let keys = "DEL s t h; SET s 1 EX 1000; HSET h f 1";
     eventually("the node has a leader throughout", || {
         let mut client = Client::new(cluster.port(1));
-        let replies = [&keys, requests].map(|it| pipeline(&mut client, it).expect("node 1 runs"));
+        let replies = [keys, requests].map(|it| pipeline(&mut client, it).expect("node 1 runs"));
         Some(replies.concat()).filter(|it| !it.contains("no majority") && !it.contains("too long"))
     })
 }
@@ -99,8 +98,8 @@ fn pipeline(client: &mut Client, requests: &str) -> Option<String> {
 }
 
 /// What the examples may have changed. `None` if the node has stopped.
-fn content(cluster: &Cluster, id: u64, level: u64) -> Option<String> {
-    let reads = if level < 2 { "MGET s t n" } else { "MGET s t n; HGETALL h" };
+fn content(cluster: &Cluster, id: u64) -> Option<String> {
+    let reads = "MGET s t n; HGETALL h";
     let read = || pipeline(&mut Client::try_new(cluster.port(id)).ok()?, reads);
     eventually("the node catches up or stops", || match read() {
         Some(replies) if replies.contains("-TRYAGAIN") => None,

@@ -33,6 +33,7 @@ mod planned_stop;
 mod released;
 mod reloads;
 mod requests;
+mod right_answers;
 mod script_filter;
 mod script_inputs;
 mod script_numbers;

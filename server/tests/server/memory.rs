@@ -20,13 +20,15 @@ fn a_short_request_for_a_huge_reply_gets_an_error_and_harms_no_node() {
     let mut client = Client::new(cluster.port(cluster.leader(1) % 3 + 1));
     let (big, huge) = ("x".repeat(1_000_000), format!("MGET{}", " big".repeat(1_500)));
     assert_eq!(client.insist(&format!("SET big {big}")), "+OK\r\n");
-    let error = "-ERR the reply is too long";
+    let abort = "-EXECABORT Transaction discarded because of: the reply is too long";
     client.check(&[
         (
             &format!("MULTI\r\nINCR n\r\n{huge}\r\nEXEC"),
-            &format!("+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n{error}"),
+            &format!("+OK\r\n+QUEUED\r\n+QUEUED\r\n{abort}"),
         ),
-        (&huge, error),
+        (&format!("MULTI\r\n{huge}\r\nEXEC"), &format!("+OK\r\n+QUEUED\r\n{abort}")),
+        (&huge, "-ERR the reply is too long"),
+        ("INCR n", ":1\r\n"),
     ]);
     // A pipeline may ask for more than one reply may hold.
     client.send("SET a 1\r\n".to_owned() + &"GET big\r\n".repeat(80));
