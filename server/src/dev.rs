@@ -91,6 +91,7 @@ impl DevOptions {
             notify_keyspace_events: self.notify_keyspace_events,
             access: Default::default(),
             tls: TlsFiles::default(),
+            trust: Default::default(),
         }
     }
 

@@ -19,11 +19,12 @@ use crate::admin::listener::{self, MOST_MONITORS, MOST_OPERATORS};
 use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::serve::access::ClientAccess;
 use crate::serve::certificate::AuthorityExpiry;
+use crate::serve::exposure::{PortAddress, PortPlan};
 use crate::serve::options::{MemberAddress, ServeOptions};
 use crate::serve::planned_stop::PlannedStop;
 use crate::serve::proposals::Proposals;
 use crate::serve::sentinel_port::SentinelPort;
-use crate::serve::{self, NodeParts, addresses, clients, listen_on, memory};
+use crate::serve::{self, NodeParts, addresses, clients, memory};
 use crate::store::Store;
 use crate::store::entry::LeaderStamp;
 use crate::time::{self, ClusterClock};
@@ -48,10 +49,11 @@ impl KeyValueServer {
     pub(crate) async fn start(options: &ServeOptions) -> Result<KeyValueServer, CommandError> {
         data_flag::check(&options.data)?;
 
-        let (ports, credentials) = open_ports(options).await?;
+        let plan = PortPlan::judge(options).await?;
+        let (ports, credentials) = open_ports(&plan, options).await?;
         let memory = MemoryLimits::choose(options);
 
-        let site = options.site(credentials.security.clone())?;
+        let site = options.site(plan.nodes, credentials.security.clone())?;
         let remembered = addresses::remembered(&options.data)?;
         addresses::check_founders(&site)?;
 
@@ -61,7 +63,7 @@ impl KeyValueServer {
 
         // A name server may be slow, so the start does not wait for this.
         let members = options.members()?.into_values().collect();
-        startup.tasks.spawn(addresses::warn_of_loopback(site.listen.clone(), members));
+        startup.tasks.spawn(addresses::warn_of_loopback(options.node_address()?, members));
 
         let opened = startup.open_node(site).await?;
         startup.log_start(ports.client_address, ports.admin_address);
@@ -81,13 +83,11 @@ impl KeyValueServer {
         Ok(KeyValueServer { node: opened.node, credentials, sentinel, clients, tasks, stop })
     }
 
-    /// Reads the password and the certificates again. New connections use them. After an error, the old ones stay.
+    /// Reads the password and the certificates again. An error keeps only the credential that it concerns.
     pub(crate) fn reload(&self, options: &ServeOptions) {
         let Credentials { security, access, authority } = &self.credentials;
 
-        if let Err(error) = access.reload(&options.access) {
-            warn!(%error, "cannot reload the files for clients, so the old password and certificate stay");
-        }
+        access.reload(&options.access);
 
         if let Security::Tls(used) = security {
             match options.tls.reload(used) {
@@ -104,10 +104,7 @@ impl KeyValueServer {
             );
         }
 
-        info!(
-            "open connections stay, even with an old password or certificate: restart the node to \
-             close them. Changed settings need a restart too"
-        );
+        info!("the reload has ended. Changed settings need a restart");
     }
 
     /// Waits until the node stops by itself, for example because its disk is full, or until a task of the server fails.
@@ -295,10 +292,6 @@ impl<'a> Startup<'a> {
     }
 
     fn log_start(&self, clients: SocketAddr, admin: SocketAddr) {
-        if !clients.ip().to_canonical().is_loopback() {
-            self.credentials.access.warn_if_open(clients);
-        }
-
         let max_memory = self.memory.for_data;
         info!(node = self.options.id, %clients, %admin, max_memory, "the node runs");
     }
@@ -383,33 +376,31 @@ impl<'a> Startup<'a> {
     }
 }
 
-/// Listens on all ports, and reads the credentials that guard them.
-async fn open_ports(options: &ServeOptions) -> Result<(ServerPorts, Credentials), CommandError> {
-    let clients = listen_on(&options.clients, "--clients").await?;
-
+/// Reads the credentials, and listens on all ports.
+async fn open_ports(
+    plan: &PortPlan,
+    options: &ServeOptions,
+) -> Result<(ServerPorts, Credentials), CommandError> {
     let security = options.tls.security()?;
     let authority = AuthorityExpiry::default();
     authority.read(&options.tls.authority().unwrap_or_default());
-    let operators = listener::listen(&options.admin, &security).await?;
+    let access = Arc::new(ClientAccess::open(&options.access)?);
+
+    let clients = plan.clients.listen().await?;
+    let operators = plan.admin.listen().await?;
+    let monitors = listen_if_set(plan.monitor.as_ref()).await?;
+    let sentinels = listen_if_set(plan.sentinel.as_ref()).await?;
 
     let client_address = clients.local_addr()?;
     let admin_address = operators.local_addr()?;
-
-    let access = Arc::new(ClientAccess::open(&options.access)?);
-    let monitors = listen_if_set(options.monitor.as_deref(), "--monitor").await?;
-    let sentinels = listen_if_set(options.sentinel.as_deref(), "--sentinel").await?;
-
     let ports =
         ServerPorts { clients, operators, monitors, sentinels, client_address, admin_address };
     Ok((ports, Credentials { security, access, authority }))
 }
 
-async fn listen_if_set(
-    address: Option<&str>,
-    option: &str,
-) -> Result<Option<TcpListener>, CommandError> {
+async fn listen_if_set(address: Option<&PortAddress>) -> Result<Option<TcpListener>, CommandError> {
     let Some(address) = address else { return Ok(None) };
-    listen_on(address, option).await.map(Some)
+    address.listen().await.map(Some)
 }
 
 /// `clients` is the address at which clients reach the node's data.

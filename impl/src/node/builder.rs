@@ -1,5 +1,6 @@
 //! Configures a node. Only its id is required; everything else has a default.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
 use crate::tcp::NetLimits;
+use crate::tcp::screen::PeerScreen;
 
 /// Configures a node before it starts.
 ///
@@ -45,6 +47,7 @@ pub struct Builder {
     pub(super) limits: Limits,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) network: NetLimits,
+    pub(super) screen: PeerScreen,
     pub(super) bytes_per_snapshot: Option<u64>,
     pub(super) recent_bytes: Option<usize>,
     pub(super) scrub: ScrubPace,
@@ -79,6 +82,7 @@ impl Builder {
             limits: Limits::default(),
             clock: Arc::new(MonotonicClock::new()),
             network: NetLimits::default(),
+            screen: PeerScreen::default(),
             bytes_per_snapshot: None,
             recent_bytes: None,
             scrub: ScrubPace { bytes_per_second: 4 << 20, period: None },
@@ -113,6 +117,19 @@ impl Builder {
     #[must_use]
     pub fn network(self, network: NetLimits) -> Builder {
         Builder { network, ..self }
+    }
+
+    /// Has `judge` decide on each TCP connection to or from another node, before this node sends a byte.
+    /// It gets this node's end and then the other one. Its error is the reason that the log and the status show.
+    #[must_use]
+    pub fn screen_peers<F>(
+        self,
+        judge: impl Fn(SocketAddr, SocketAddr) -> F + Send + Sync + 'static,
+    ) -> Builder
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        Builder { screen: PeerScreen::new(judge), ..self }
     }
 
     /// Sets after how many bytes of the log a snapshot is due, if [`Limits::entries_per_snapshot`] does

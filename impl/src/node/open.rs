@@ -331,7 +331,8 @@ impl Builder {
             chunks: storage.chunks(),
         };
         let members = storage.recovered().log.configuration().members().collect();
-        let (network, arrivals) = TcpTransport::start_on(listening, options, Some(members))?;
+        let (network, arrivals) =
+            TcpTransport::start_on(listening, options, Some(members), self.screen.clone())?;
 
         let network = Arc::new(network);
         let wire = Wire {

@@ -30,6 +30,9 @@ pub enum Fault {
     /// This node could not save the other node's directory, so it refused the connection.
     #[error("refused the connection, because the other node's identity could not be saved: {0}")]
     NotNoted(String),
+    /// The function of [`Builder::screen_peers`](crate::Builder::screen_peers) has given this reason.
+    #[error("this node refused the connection: {0}")]
+    Screened(String),
     /// The encrypted connection failed.
     #[error("{0}")]
     Tls(#[from] TlsFault),
@@ -142,6 +145,7 @@ impl Fault {
             Fault::Refused(objection) | Fault::TurnedAway(objection) => !objection.is_not_yet(),
             Fault::NotNoted(_)
             | Fault::Crowded
+            | Fault::Screened(_)
             | Fault::Tls(_)
             | Fault::Wire(_)
             | Fault::Impersonation { .. }

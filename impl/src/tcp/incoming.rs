@@ -96,6 +96,8 @@ async fn admit(shared: &TransportState, stream: TcpStream) -> Result<Visitor, Fa
         return Err(Fault::Closed);
     }
 
+    shared.screen.check(&stream).await?;
+
     let encrypted = first == [TLS_HANDSHAKE];
     match (&shared.security, encrypted) {
         (Security::Open, false) => welcome(shared, Box::new(stream), |_| true).await,

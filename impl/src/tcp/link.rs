@@ -43,7 +43,10 @@ pub(crate) async fn open(
         let greeted = match dialed {
             Ok(stream) => {
                 note_ends(shared, peer, &stream);
-                let greeting = greet(shared, stream, peer.id, purpose);
+                let greeting = async {
+                    shared.screen.check(&stream).await?;
+                    greet(shared, stream, peer.id, purpose).await
+                };
                 timeout(shared.limits.handshake_patience, greeting)
                     .await
                     .unwrap_or(Err(Fault::Slow))

@@ -55,6 +55,7 @@ mod pem;
 mod queue;
 #[cfg(test)]
 mod samples;
+pub(crate) mod screen;
 mod seats;
 mod shared;
 mod snapshot;

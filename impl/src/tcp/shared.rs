@@ -17,6 +17,7 @@ use super::identity::Identity;
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::Peer;
+use super::screen::PeerScreen;
 use super::seats::Seats;
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::Heard;
@@ -42,6 +43,7 @@ pub(crate) struct TransportState {
     pub(crate) me: Identity,
     pub(crate) listening: SocketAddr,
     pub(crate) security: Security,
+    pub(crate) screen: PeerScreen,
     pub(crate) limits: NetLimits,
     pub(crate) addresses: Addresses,
     pub(crate) book: AddressBook,

@@ -23,6 +23,7 @@ use super::identity::{ClusterId, Identity, Incarnation, NoRandomness};
 use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::{self, Peer};
+use super::screen::PeerScreen;
 use super::seats::Seats;
 use super::shared::{TransportState, Visits};
 use super::snapshot::{Receiving, TransferPermits};
@@ -117,7 +118,7 @@ impl TcpTransport {
     pub async fn start(options: TcpOptions) -> Result<(TcpTransport, Arrivals), TransportError> {
         let TcpOptions { cluster, id, listen, security, limits, .. } = &options;
         let listening = Self::listen(cluster, *id, listen, security, limits).await?;
-        Self::start_on(listening, options, None)
+        Self::start_on(listening, options, None, PeerScreen::default())
     }
 
     /// Listens on the address, and checks everything else that can be wrong. A new directory is
@@ -147,6 +148,7 @@ impl TcpTransport {
         (listener, listening): (TcpListener, SocketAddr),
         options: TcpOptions,
         members: Option<BTreeSet<NodeId>>,
+        screen: PeerScreen,
     ) -> Result<(TcpTransport, Arrivals), TransportError> {
         let TcpOptions { cluster, id, listen: _, addresses, security, limits, register, chunks } =
             options;
@@ -171,6 +173,7 @@ impl TcpTransport {
             listening,
             book,
             security,
+            screen,
             limits,
             addresses,
             register,

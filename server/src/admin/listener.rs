@@ -26,9 +26,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use super::{Admin, PATIENCE, Refused, monitoring, router};
-use crate::CommandError;
-use crate::serve::listen_on;
-use crate::settings::WrongSetting;
+use crate::serve::passwords::Login;
 
 /// The most connections at a time, if the system allows as many files.
 pub(crate) const MOST_OPERATORS: usize = 128;
@@ -36,21 +34,6 @@ pub(crate) const MOST_MONITORS: usize = 32;
 /// How long a connection may take to send the head of its next request, and the most bytes of a head.
 const HEAD_PATIENCE: Duration = Duration::from_secs(10);
 const LONGEST_HEAD: usize = 128 << 10;
-
-/// Listens on the address. Without TLS it must be one of this machine alone.
-pub(crate) async fn listen(
-    address: &str,
-    security: &Security,
-) -> Result<TcpListener, CommandError> {
-    let listener = listen_on(address, "--admin").await?;
-    if matches!(security, Security::Open) && !listener.local_addr()?.ip().is_loopback() {
-        let error = "without certificates, everybody who reaches the admin interface could change \
-                     the cluster: choose an address like 127.0.0.1:8379, or use --authority, \
-                     --certificate and --key";
-        return Err(WrongSetting(error.to_owned()).into());
-    }
-    Ok(listener)
-}
 
 /// The cluster and the node to which an admin interface belongs.
 pub(crate) type AdminOwner = (ClusterId, NodeId);
@@ -183,7 +166,9 @@ async fn serve_one(
     has_asked: Arc<AtomicBool>,
 ) {
     let routes = TowerToHyperService::new(router);
-    let service = service_fn(move |request| {
+    let login = Arc::new(Login::default());
+    let service = service_fn(|mut request: Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(Arc::clone(&login));
         has_asked.store(true, Relaxed);
         routes.call(request)
     });
@@ -191,7 +176,11 @@ async fn serve_one(
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_PATIENCE).max_buf_size(LONGEST_HEAD);
 
     let served = match &security {
-        Security::Open => http.serve_connection(TokioIo::new(stream), service).await,
+        Security::Open => tokio::select! {
+            biased;
+            () = login.revoked() => return warn!(%from, "closed an operator's connection: its password has been removed"),
+            served = http.serve_connection(TokioIo::new(stream), service) => served,
+        },
         Security::Tls(tls) => {
             let (cluster, node) = &owner;
             match timeout(PATIENCE, tls.accept_operator_or_node(stream, cluster, *node)).await {

@@ -8,6 +8,7 @@ mod leader_removal;
 pub(crate) mod listener;
 mod master_choice;
 mod nodes;
+pub(crate) mod password;
 mod readiness;
 pub(crate) mod report;
 mod sentinels;
@@ -95,7 +96,7 @@ fn monitoring() -> Router<Arc<Admin>> {
 }
 
 fn router(admin: Arc<Admin>) -> Router {
-    monitoring()
+    Router::new()
         .route("/status", get(nodes::status))
         .route("/nodes", get(nodes::nodes))
         .route("/members", post(nodes::members))
@@ -105,6 +106,8 @@ fn router(admin: Arc<Admin>) -> Router {
         .route("/snapshot", post(data::snapshot))
         .route("/backup", get(data::backup))
         .route("/restore", post(data::restore))
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&admin), password::demand))
+        .merge(monitoring())
         .layer(DefaultBodyLimit::max(LONGEST_BODY))
         .layer(middleware::from_fn_with_state(Arc::clone(&admin), listener::refuse_web_pages))
         .with_state(admin)

@@ -10,7 +10,7 @@ use axum::body::Body;
 use clap::Args;
 use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1;
-use hyper::{Method, Request, Response, body::Incoming, header};
+use hyper::{Method, Request, Response, StatusCode, body::Incoming, header};
 use hyper_util::rt::TokioIo;
 use quorate::NodeId;
 use quorate::tcp::{ClusterId, Security, operator_name};
@@ -20,8 +20,11 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::status::size;
+use crate::admin::password::authorization;
 use crate::admin::report::{NodeReport, Problem};
+use crate::serve::exposure::is_loopback;
 use crate::serve::options::address;
+use crate::serve::password_file::{PasswordSource, trimmed};
 use crate::serve::tls_files::TlsFiles;
 use crate::{CommandError, logging};
 
@@ -42,12 +45,16 @@ pub(crate) struct AdminTarget {
     #[arg(long)]
     pub(super) json: bool,
     #[command(flatten)]
+    password: PasswordSource,
+    #[command(flatten)]
     tls: TlsFiles,
 }
 
 /// The admin interface of one node, which passes requests on to the others.
 pub(super) struct AdminClient {
     security: Security,
+    /// A header `Authorization` for each password. An error matters only if the node asks for a password.
+    authorizations: Result<Vec<String>, String>,
     cluster: ClusterId,
     /// Whether the operator has named the cluster.
     is_named: bool,
@@ -67,6 +74,20 @@ const LOOK: Duration = Duration::from_secs(2);
 /// The most bytes of an answer in JSON.
 const LONGEST_ANSWER: usize = 16 << 20;
 
+impl AdminTarget {
+    fn authorizations(&self) -> Result<Vec<String>, String> {
+        // With certificates, the node asks for no password.
+        if self.tls.authority.is_some() {
+            return Ok(Vec::new());
+        }
+
+        let text = self.password.read().map_err(|error| error.to_string())?;
+        let text =
+            text.ok_or("give it with --password-file, or in the variable QUORATE_PASSWORD")?;
+        Ok(text.passwords.iter().map(|it| authorization(trimmed(it))).collect())
+    }
+}
+
 impl AdminClient {
     pub(super) fn new(target: &AdminTarget) -> Result<AdminClient, CommandError> {
         let cluster = ClusterId::new(target.cluster.as_deref().unwrap_or("quorate"))?;
@@ -80,6 +101,7 @@ impl AdminClient {
 
         Ok(AdminClient {
             security: target.tls.security()?,
+            authorizations: target.authorizations(),
             cluster,
             is_named: target.cluster.is_some(),
             address: address(host).map_err(|error| format!("--admin: {error}"))?,
@@ -171,23 +193,41 @@ impl AdminClient {
         body: Body,
     ) -> Result<Response<Incoming>, CommandError> {
         let stream = self.connect().await?;
-        let request = Request::builder()
+        let mut request = Request::builder()
             .method(method)
             .uri(path)
             // Without TLS, the node accepts no other name.
             .header(header::HOST, "localhost")
-            .header(header::CONTENT_TYPE, "application/json")
-            .body(body)?;
-        let answer = self.exchange_securely(stream, request).await?;
+            .header(header::CONTENT_TYPE, "application/json");
+        // The password travels unencrypted, so it never leaves this machine.
+        let is_local = stream.peer_addr().is_ok_and(|it| is_loopback(&it));
+        for value in self.authorizations.iter().flatten().filter(|_| is_local) {
+            request = request.header(header::AUTHORIZATION, value);
+        }
+        let answer = self.exchange_securely(stream, request.body(body)?).await?;
 
         let status = answer.status();
         if status.is_success() {
             return Ok(answer);
         }
+        if status == StatusCode::UNAUTHORIZED {
+            return Err(self.lack_of_password(is_local).into());
+        }
         match json(answer).await {
             Ok(Problem { error }) => Err(error.into()),
             Err(_) => Err(format!("{} answers {status}", self.address).into()),
         }
+    }
+
+    fn lack_of_password(&self, is_local: bool) -> String {
+        let why = match &self.authorizations {
+            _ if !is_local => {
+                "it is sent only to a loopback address. Run this on the node's machine"
+            }
+            Ok(_) => "the given one is wrong. Check --password-file or QUORATE_PASSWORD",
+            Err(why) => why,
+        };
+        format!("the node at {} needs its password: {why}", self.address)
     }
 
     async fn connect(&self) -> Result<TcpStream, String> {

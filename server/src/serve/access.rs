@@ -1,7 +1,5 @@
 //! The password and the certificate of the port for Redis clients.
 
-use std::net::SocketAddr;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -14,23 +12,16 @@ use tokio_rustls::rustls::{ServerConfig, crypto};
 use tracing::{info, warn, warn_span};
 
 use super::certificate;
+use super::password_file::PasswordSource;
+use super::passwords::Passwords;
 use crate::CommandError;
-use crate::secrets::{read_pem, read_secret};
-use crate::settings::WrongSetting;
-
-/// The password has no flag, because every user of the machine can read a command line.
-const VARIABLE: &str = "QUORATE_PASSWORD";
-const LONGEST_PASSWORD: usize = 1 << 10;
-/// The old password and the new one, during a change.
-const MOST_PASSWORDS: usize = 2;
+use crate::secrets::read_pem;
 
 /// Who may connect as a Redis client.
 #[derive(Args, Clone, Default, Debug)]
 pub(crate) struct AccessFiles {
-    /// A file with the password for Redis clients. During a change, a second line has the other password.
-    /// Without the file, the variable QUORATE_PASSWORD counts
-    #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) password: PasswordSource,
     /// The certificate chain for Redis clients, which then must use TLS (rediss://)
     #[arg(long, requires = "clients_key", value_name = "FILE")]
     clients_certificate: Option<PathBuf>,
@@ -40,14 +31,9 @@ pub(crate) struct AccessFiles {
 }
 
 /// What the files held when they were last read.
-pub(crate) struct ClientAccess(RwLock<ClientCredentials>);
-
-#[derive(Clone)]
-struct ClientCredentials {
-    /// Only digests are kept, whose comparison takes constant time: of each password, with and without the spaces
-    /// around it.
-    password: Option<Arc<[blake3::Hash]>>,
-    tls: Option<Arc<ClientTls>>,
+pub(crate) struct ClientAccess {
+    passwords: Option<Passwords>,
+    tls: RwLock<Option<Arc<ClientTls>>>,
 }
 
 struct ClientTls {
@@ -60,140 +46,79 @@ struct ClientTls {
 
 impl ClientAccess {
     pub(crate) fn open(files: &AccessFiles) -> Result<ClientAccess, CommandError> {
-        Ok(ClientAccess(RwLock::new(files.read()?)))
+        let passwords = Passwords::open(&files.password)?;
+        let tls = files.tls().map(|(chain, key)| read_tls(chain, key)).transpose()?;
+        Ok(ClientAccess { passwords, tls: RwLock::new(tls.map(Arc::new)) })
     }
 
-    /// Logs the names of the files that now count.
-    /// Clients that are connected stay. After an error, the old password and certificate stay too.
-    pub(crate) fn reload(&self, files: &AccessFiles) -> Result<(), CommandError> {
-        let mut read = files.read()?;
-        let old = self.now();
-        let keeps_certificate = old.has_valid_certificate() && !read.has_valid_certificate();
-        if keeps_certificate {
-            warn!("the old certificate for clients stays, because it is still valid");
-            read.tls = old.tls;
+    /// Reloads the password and the certificate, each whatever becomes of the other. Logs both outcomes.
+    pub(crate) fn reload(&self, files: &AccessFiles) {
+        if let Some(passwords) = &self.passwords {
+            passwords.reload(&files.password);
         }
-
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = read;
-
-        if let Some(file) = &files.password_file {
-            info!("reloaded the password from {}", file.display());
-        }
-        if let (Some(chain), Some(key)) = (&files.clients_certificate, &files.clients_key)
-            && !keeps_certificate
+        if let Some((chain, key)) = files.tls()
+            && let Err(error) = self.reload_certificate(chain, key)
         {
-            info!(
-                "reloaded the certificate for clients from {} and {}",
-                chain.display(),
-                key.display()
-            );
+            warn!(%error, "cannot reload the certificate for clients, so the old one stays");
         }
+    }
+
+    fn reload_certificate(&self, chain: &Path, key: &Path) -> Result<(), CommandError> {
+        let read = read_tls(chain, key)?;
+        if self.certificate().is_some_and(|old| old.is_valid()) && !read.is_valid() {
+            warn!("the old certificate for clients stays, because it is still valid");
+            return Ok(());
+        }
+
+        *self.tls.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(read));
+        info!(
+            "reloaded the certificate for clients from {} and {}",
+            chain.display(),
+            key.display()
+        );
         Ok(())
     }
 
-    /// Says what a port that other machines reach lacks.
-    pub(crate) fn warn_if_open(&self, clients: SocketAddr) {
-        if !self.has_password() {
-            warn!(%clients, "clients need no password, so everybody who reaches this address can read and write: use --password-file");
-        } else if self.tls().is_none() {
-            warn!(%clients, "clients send the password unencrypted: use --clients-certificate and --clients-key");
-        }
+    pub(crate) fn passwords(&self) -> Option<&Passwords> {
+        self.passwords.as_ref()
     }
 
     pub(super) fn has_password(&self) -> bool {
-        self.now().password.is_some()
-    }
-
-    /// As in Redis, there is one user. Without a password, that user may give any.
-    pub(super) fn admits(&self, user: &[u8], password: &[u8]) -> bool {
-        let is_right = |known: Arc<[blake3::Hash]>| {
-            password.len() <= LONGEST_PASSWORD && known.contains(&blake3::hash(password))
-        };
-        self.now().password.is_none_or(is_right) && user == b"default"
+        self.passwords.is_some()
     }
 
     pub(super) fn tls(&self) -> Option<TlsAcceptor> {
-        self.now().tls.map(|tls| tls.acceptor.clone())
+        self.certificate().map(|tls| tls.acceptor.clone())
     }
 
     pub(crate) fn certificate_expires(&self) -> Option<u64> {
-        self.now().tls?.expires
+        self.certificate()?.expires
     }
 
-    fn now(&self) -> ClientCredentials {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+    fn certificate(&self) -> Option<Arc<ClientTls>> {
+        self.tls.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-impl ClientCredentials {
-    fn has_valid_certificate(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| certificate::wrong_date(&tls.own).is_none())
+impl ClientTls {
+    fn is_valid(&self) -> bool {
+        certificate::wrong_date(&self.own).is_none()
     }
 }
 
 impl AccessFiles {
     pub(crate) fn is_empty(&self) -> bool {
-        self.password_file.is_none() && self.clients_certificate.is_none()
+        self.password.password_file.is_none() && !self.has_certificate()
     }
 
-    fn read(&self) -> Result<ClientCredentials, CommandError> {
-        let password = self.read_password()?;
-        let tls = match (&self.clients_certificate, &self.clients_key) {
-            (Some(chain), Some(key)) => Some(Arc::new(read_tls(chain, key)?)),
-            _ => None,
-        };
-        Ok(ClientCredentials { password, tls })
+    pub(super) fn has_certificate(&self) -> bool {
+        self.tls().is_some()
     }
 
-    fn read_password(&self) -> Result<Option<Arc<[blake3::Hash]>>, CommandError> {
-        if let Some(file) = &self.password_file {
-            let text = read_secret("password", file)?;
-            return Ok(Some(digests(&text, &file.to_string_lossy())?));
-        }
-
-        let Some(text) = std::env::var_os(VARIABLE) else { return Ok(None) };
-        Ok(Some(digests(&text.into_vec(), VARIABLE).map_err(WrongSetting)?))
+    /// The files of the chain and the key.
+    fn tls(&self) -> Option<(&Path, &Path)> {
+        self.clients_certificate.as_deref().zip(self.clients_key.as_deref())
     }
-}
-
-/// The digests of the passwords in this text, without what editors add. No error shows the text.
-fn digests(text: &[u8], source: &str) -> Result<Arc<[blake3::Hash]>, String> {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-    let mut passwords: Vec<&[u8]> = text.split(|byte| b"\r\n".contains(byte)).collect();
-
-    // Release 5 accepts a password that consists of spaces.
-    let has_word = !text.trim_ascii().is_empty();
-    passwords.retain(|line| !line.is_empty());
-    if has_word {
-        passwords.retain(|line| !line.trim_ascii().is_empty());
-    }
-
-    let is_valid = |password: &&[u8]| password.len() <= LONGEST_PASSWORD && !password.contains(&0);
-    if !(1..=MOST_PASSWORDS).contains(&passwords.len()) || !passwords.iter().all(is_valid) {
-        return Err(format!(
-            "{source} holds no valid password: write one line of 1 to {LONGEST_PASSWORD} bytes in UTF-8, \
-             or two such lines during a change"
-        ));
-    }
-    if passwords.len() > 1 {
-        warn!(
-            source,
-            "each of the two lines is a password: remove the old one once no client uses it"
-        );
-    }
-
-    let mut digests = Vec::new();
-    for password in passwords {
-        let trimmed = if has_word { password.trim_ascii() } else { password };
-        if trimmed != password {
-            warn!(
-                source,
-                "the password begins or ends with a space, so clients may give it with or without that"
-            );
-        }
-        digests.extend([password, trimmed].map(blake3::hash));
-    }
-    Ok(digests.into())
 }
 
 /// A wrong date is no error: the cluster needs this node, and some clients verify no certificate.

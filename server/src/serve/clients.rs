@@ -16,6 +16,7 @@ use tracing::{debug, warn};
 use super::access::ClientAccess;
 use super::closings::CloseReason;
 use super::connection;
+use super::passwords::Login;
 use super::planned_stop::{PlannedStop, StopStage};
 use super::proposals::Proposals;
 use super::sentinel_port::SentinelPort;
@@ -34,6 +35,7 @@ pub(super) struct NewClient {
     pub(super) proposals: Arc<Proposals>,
     pub(super) sentinel: Option<Arc<SentinelPort>>,
     pub(super) access: Arc<ClientAccess>,
+    pub(super) login: Arc<Login>,
     pub(super) stop: Arc<PlannedStop>,
     /// Whether the client has finished the handshake and given the password, as far as the port needs them.
     pub(super) is_admitted: Arc<AtomicBool>,
@@ -108,6 +110,7 @@ pub(crate) async fn accept(
             sentinel,
             proposals: Arc::clone(&proposals),
             access: Arc::clone(&access),
+            login: Arc::default(),
             stop: Arc::clone(&stop),
             is_admitted: Arc::clone(&is_admitted),
         };
@@ -146,7 +149,25 @@ async fn serve(stream: TcpStream, client: NewClient) -> io::Result<()> {
 
     let account = client.proposals.budget.open(client.id);
     let socket = ClientSocket::new(stream, Arc::clone(&account), Arc::clone(&client.is_admitted));
-    connection::serve(socket, &account, client).await
+    let (login, proposals) = (Arc::clone(&client.login), Arc::clone(&client.proposals));
+    let address = client.address;
+
+    tokio::select! {
+        // No request may run after the reload. No error is sent, because a write that is under way may still apply.
+        biased;
+        () = login.revoked() => {
+            let why = "its password has been removed";
+            proposals.counters.closed.note(address, CloseReason::RemovedPassword, why);
+            Ok(())
+        }
+        served = connection::serve(socket, &account, client) => served,
+    }
+}
+
+impl Proposals {
+    pub(crate) fn count_wrong_password(&self) {
+        self.counters.wrong_passwords.fetch_add(1, Relaxed);
+    }
 }
 
 fn note_failed_handshake(client: &NewClient, error: &io::Error) {

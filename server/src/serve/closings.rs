@@ -17,14 +17,23 @@ pub(super) enum CloseReason {
     TooManyClients,
     Protocol,
     Handshake,
+    RemovedPassword,
     MissedMessage,
     NoCluster,
     Stop,
 }
 
 /// The label of each [`CloseReason`], in its order.
-const LABELS: [&str; 7] =
-    ["memory", "too_many_clients", "protocol", "handshake", "missed_message", "no_cluster", "stop"];
+const LABELS: [&str; 8] = [
+    "memory",
+    "too_many_clients",
+    "protocol",
+    "handshake",
+    "removed_password",
+    "missed_message",
+    "no_cluster",
+    "stop",
+];
 
 #[derive(Default)]
 pub(super) struct ClosedClients(Mutex<[CloseTally; LABELS.len()]>);

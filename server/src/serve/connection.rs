@@ -19,6 +19,7 @@ use super::access::ClientAccess;
 use super::budget::{ClientAccount, Holding};
 use super::clients::NewClient;
 use super::closings::CloseReason;
+use super::passwords::Login;
 use super::planned_stop::{ConnectionStop, PlannedStop, STOPS};
 use super::proposals::Proposals;
 use super::seekers::LookTimer;
@@ -55,6 +56,7 @@ pub(super) struct Connection {
     pub(super) name: Vec<u8>,
     pub(super) database: u8,
     pub(super) access: Arc<ClientAccess>,
+    pub(super) login: Arc<Login>,
     pub(super) is_admitted: Arc<AtomicBool>,
     pub(super) watched: WatchList,
     pub(super) subscriptions: Subscriptions,
@@ -106,7 +108,7 @@ pub(super) async fn serve(
 
 impl Connection {
     fn new(client: NewClient, socket: &ClientSocket, account: &Arc<ClientAccount>) -> Connection {
-        let NewClient { id, address, proposals, sentinel, access, is_admitted, .. } = client;
+        let NewClient { id, address, proposals, sentinel, access, login, is_admitted, .. } = client;
         let inbox = Inbox::new(id, address, account.room_for(Holding::Messages));
         let subscribers = match &sentinel {
             Some(port) => &port.subscribers,
@@ -122,6 +124,7 @@ impl Connection {
             proposals,
             database: 0,
             access,
+            login,
             is_admitted,
             watched: WatchList::default(),
             replies: RespReplies::default(),

@@ -69,6 +69,7 @@ impl Connection {
         self.watched = WatchList::default();
         self.name = Vec::new();
         self.database = 0;
+        self.login.end();
         self.is_admitted.store(!self.access.has_password(), Relaxed);
         self.level = self.proposals.reads;
         self.replies.protocol = RespVersion::Resp2;
@@ -181,8 +182,10 @@ impl Connection {
 
     /// After a wrong password, the client stays what it was.
     fn admit(&mut self, user: &[u8], password: &[u8]) -> Result<(), ErrorReply> {
-        if !self.access.admits(user, password) {
-            self.proposals.counters.wrong_passwords.fetch_add(1, Relaxed);
+        // As in Redis, there is one user. Without a password, that user may give any.
+        let passwords = self.access.passwords();
+        if user != b"default" || passwords.is_some_and(|it| !it.admit(&self.login, &[password])) {
+            self.proposals.count_wrong_password();
             return Err("WRONGPASS invalid username-password pair or user is disabled.".to_owned());
         }
         self.is_admitted.store(true, Relaxed);

@@ -88,7 +88,11 @@ impl Proposals {
 
         let counts = [
             ("connections", "Connections of Redis clients", &counters.connections),
-            ("wrong_passwords", "Wrong passwords of Redis clients", &counters.wrong_passwords),
+            (
+                "wrong_passwords",
+                "Wrong passwords of Redis clients and operators",
+                &counters.wrong_passwords,
+            ),
             (
                 "failed_handshakes",
                 "Failed TLS handshakes of Redis clients",

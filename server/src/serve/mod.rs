@@ -15,13 +15,17 @@ mod counters;
 mod doubts;
 mod execution;
 mod expiry;
+pub(crate) mod exposure;
 mod gathering;
 mod group_queue;
 mod info;
 pub(crate) mod memory;
 pub(crate) mod metrics;
 mod mixing;
+mod neighbours;
 pub(crate) mod options;
+pub(crate) mod password_file;
+pub(crate) mod passwords;
 pub(crate) mod planned_stop;
 pub(crate) mod proposals;
 mod reading;
@@ -41,7 +45,6 @@ mod writing;
 use std::sync::Arc;
 
 use quorate::Handle;
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -52,7 +55,6 @@ use self::options::ServeOptions;
 use self::proposals::Proposals;
 use self::sentinel::Discovery;
 use self::sentinel_port::SentinelPort;
-use crate::CommandError;
 use crate::store::Store;
 use crate::time::ClusterClock;
 
@@ -108,12 +110,4 @@ pub(crate) fn start(
     tasks.spawn(gathering::share_reads(Arc::clone(&proposals)));
     tasks.spawn(scripts::run(Arc::clone(&proposals), jobs));
     proposals
-}
-
-/// Listens on the address of this option.
-pub(crate) async fn listen_on(address: &str, option: &str) -> Result<TcpListener, CommandError> {
-    TcpListener::bind(address).await.map_err(|error| {
-        let advice = "Choose an address of this machine that no other program uses";
-        format!("cannot listen on {address}: {error}. {advice}, with {option}").into()
-    })
 }

@@ -13,8 +13,9 @@ use quorate::tcp::{Addresses, ClusterId, Security};
 use quorate::{Begin, Builder, Limits, NodeId, Params, ReadLevel, SessionLimits, Site};
 
 use super::access::AccessFiles;
-use super::memory;
+use super::exposure::TrustedNetworks;
 use super::tls_files::TlsFiles;
+use super::{memory, neighbours};
 use crate::CommandError;
 use crate::store::SHORT_REPLIES;
 use crate::store::entry::LEVEL;
@@ -37,7 +38,7 @@ pub(crate) struct ServeOptions {
     /// Waits until `quorate members add` adds this node to a cluster that exists
     #[arg(long)]
     pub(crate) join: bool,
-    /// The address for Redis clients. Without a password, everybody who reaches it can read and write
+    /// The address for Redis clients. One that other machines reach needs a password
     #[arg(long, default_value = "127.0.0.1:6379", value_name = "HOST:PORT", value_parser = address)]
     pub(crate) clients: String,
     /// The address that SENTINEL and `status` give to clients, if they cannot reach this node at `--clients`
@@ -56,7 +57,8 @@ pub(crate) struct ServeOptions {
     /// An address that serves only /metrics, /health and /ready, without TLS or a password
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) monitor: Option<String>,
-    /// The address for the other nodes, if it is not the one in `--members`
+    /// The address for the other nodes, if it is not the one in `--members`. One that other machines reach needs
+    /// certificates
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) listen: Option<String>,
     /// The name of the cluster. No other cluster that this node can reach may have it
@@ -95,6 +97,8 @@ pub(crate) struct ServeOptions {
     pub(crate) access: AccessFiles,
     #[command(flatten)]
     pub(crate) tls: TlsFiles,
+    #[command(flatten)]
+    pub(crate) trust: TrustedNetworks,
 }
 
 /// The value of `--scrub-period`.
@@ -225,6 +229,10 @@ impl ServeOptions {
         if let Some(period) = self.scrub_period {
             node = node.scrub_period(period.time);
         }
+        if self.keeps_nodes_local() {
+            let has_password = self.access.password.is_set();
+            node = node.screen_peers(move |own, other| neighbours::judge(own, other, has_password));
+        }
         node.level(LEVEL).limits(limits).params(self.params())
     }
 
@@ -243,10 +251,20 @@ impl ServeOptions {
         if self.clock_drift.is_some() { ReadLevel::Lease } else { ReadLevel::ReadIndex }
     }
 
-    /// Where the node runs.
-    pub(crate) fn site(&self, security: Security) -> Result<Site, CommandError> {
+    /// Whether nothing protects the connections between nodes, so that they must stay on this machine.
+    pub(super) fn keeps_nodes_local(&self) -> bool {
+        self.tls.authority.is_none() && !self.trust.trust_node_network
+    }
+
+    /// Where the node listens for other nodes, as it was typed.
+    pub(crate) fn node_address(&self) -> Result<String, String> {
         let members = self.members()?;
-        let listen = self.listen.clone().unwrap_or_else(|| members[&NodeId(self.id)].clone());
+        Ok(self.listen.as_ref().unwrap_or(&members[&NodeId(self.id)]).clone())
+    }
+
+    /// Where the node runs.
+    pub(crate) fn site(&self, listen: String, security: Security) -> Result<Site, CommandError> {
+        let members = self.members()?;
         let begin = if self.join { Begin::Join } else { Begin::found(members.keys().copied()) };
 
         Ok(Site {

@@ -44,7 +44,8 @@ fn a_client_can_do_nothing_before_the_password_which_no_log_shows() {
     eventually("the new password counts", || {
         (Client::new(cluster.port(1)).call("AUTH renewed") == "+OK\r\n").then_some(())
     });
-    client.check(&[("DEL a", ":1"), ("AUTH s3cret", "-WRONGPASS")]);
+    assert!(client.try_reply().is_err(), "the connection of the old password is open");
+    Client::new(cluster.port(1)).check(&[("AUTH s3cret", "-WRONGPASS")]);
     assert!(!cluster.log(1).contains("s3cre") && !cluster.log(1).contains("renewed"));
 }
 

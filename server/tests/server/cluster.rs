@@ -35,6 +35,8 @@ struct Node {
     program: PathBuf,
     /// What bash does before it becomes the node.
     shell: String,
+    /// What the operator gives. Empty if the node asks for no password.
+    password: String,
     process: Option<Process>,
 }
 
@@ -53,7 +55,18 @@ impl Node {
     fn new(program: &Path) -> Node {
         let (peers, clients, admin) = (free_port(), free_port(), free_port());
         let (arguments, program) = (Vec::new(), program.to_owned());
-        Node { peers, clients, admin, arguments, program, shell: String::new(), process: None }
+        let (shell, password) = Default::default();
+        Node { peers, clients, admin, arguments, program, shell, password, process: None }
+    }
+
+    /// The first word in the file of `--password-file`, or what the shell exports.
+    fn own_password(&self) -> Option<String> {
+        let mut words = self.arguments.iter().flat_map(|it| it.splitn(2, '='));
+        let text = match words.find(|it| *it == "--password-file").and_then(|_| words.next()) {
+            Some(file) => std::fs::read_to_string(file).ok()?,
+            None => self.shell.split_once("QUORATE_PASSWORD=")?.1.to_owned(),
+        };
+        Some(text.trim_start_matches('\u{feff}').split_whitespace().next()?.to_owned())
     }
 }
 
@@ -145,6 +158,11 @@ impl Cluster {
         Some(())
     }
 
+    /// From now on, the operator gives this password. At first, it gives the one that the node has started with.
+    pub(crate) fn give_password(&mut self, id: u64, password: &str) {
+        self.node(id).password = password.to_owned();
+    }
+
     pub(crate) fn add_arguments(&mut self, id: u64, arguments: &[&str]) {
         self.node(id).arguments.extend(arguments.iter().map(|it| (*it).to_owned()));
     }
@@ -206,7 +224,7 @@ impl Cluster {
 
         self.signal(id, "HUP");
         eventually("the reload ends", || {
-            Some(self.log(id).split_off(before)).filter(|it| it.contains("open connections stay"))
+            Some(self.log(id).split_off(before)).filter(|it| it.contains("the reload has ended"))
         })
     }
 
@@ -285,6 +303,7 @@ impl Cluster {
         let log = self.folder.path().join(format!("{id}.log"));
         let log = std::fs::File::options().create(true).append(true).open(log);
         let node = self.nodes.get_mut(&id).expect("the node exists");
+        node.password = node.own_password().unwrap_or(std::mem::take(&mut node.password));
         let mut command = Command::new("bash");
         command.args(["-c", &format!("{}\nexec \"$@\"", node.shell), "bash"]).arg(&node.program);
         command.arg("serve").args(&node.arguments).stdin(Stdio::null());
@@ -319,8 +338,10 @@ impl Cluster {
         let mut stream = std::net::TcpStream::connect(("127.0.0.1", self.nodes[&id].admin)).ok()?;
         let head = format!(
             "{request} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\
-             Content-Type: application/json\r\nContent-Length: {}\r\n\r\n",
-            body.len()
+             Content-Type: application/json\r\nContent-Length: {}\r\n\
+             Authorization: Bearer {}\r\n\r\n",
+            body.len(),
+            self.nodes[&id].password
         );
         stream.write_all(&[head.as_bytes(), body].concat()).ok()?;
         let mut answer = Vec::new();
@@ -354,6 +375,7 @@ impl Cluster {
         let admin = format!("{node}127.0.0.1:{}", self.nodes[&id].admin);
         let mut command = Command::new(&self.operator);
         command.args(arguments).args(["--cluster", &self.name, "--admin", &admin]);
+        command.env("QUORATE_PASSWORD", &self.nodes[&id].password);
         command
     }
 

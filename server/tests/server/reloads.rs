@@ -169,6 +169,7 @@ fn a_reload_without_files_says_so_and_asks_for_a_restart() {
     Client::new(cluster.port(1)).check(&[("PING", "+PONG")]);
 
     cluster.stop(1);
+    cluster.give_password(1, "word");
     cluster.start_all();
     Client::new(cluster.port(1)).check(&[("PING", "-NOAUTH")]);
 }

@@ -108,7 +108,7 @@ fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     );
     cluster.start_all();
     Client::new(cluster.port(1)).check(&[("AUTH word\r\nSET a 1", "+OK\r\n+OK")]);
-    cluster.operate(1, &["status", "--config", &file]);
+    cluster.operate(1, &["status", "--config", &file, "--password-file", text(&password)]);
     let (metrics, alerts) =
         (cluster.http_get(1, "/metrics").expect("the node answers"), deployed("alerts.yml"));
     let words = alerts.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
@@ -180,6 +180,7 @@ fn paths_sizes_and_passwords_are_taken_as_people_type_them() {
     cluster
         .set_shell(1, &format!("cd {0}; export HOME={0} QUORATE_CONFIG='~/q.toml'", text(&home)));
     cluster.set_argument(1, "--data", "~/data");
+    cluster.give_password(1, "s3cret");
     cluster.start_all();
     assert!(home.join("data/node").exists() && !home.join("~").exists());
     assert_eq!(cluster.metric(1, "quorate_max_memory_bytes"), Some(1_610_612_736.0));

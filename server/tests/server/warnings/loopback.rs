@@ -25,6 +25,7 @@ fn start(members: &str, flags: &[&str]) -> Option<Cluster> {
     cluster.set_shell(1, &format!("cd {}; set -- {wrapper} \"$@\"", text(cluster.folder.path())));
 
     cluster.set_argument(1, "--members", members);
+    cluster.add_arguments(1, &["--trust-node-network"]);
     cluster.add_arguments(1, flags);
     cluster.start(1);
     eventually("the node runs", || cluster.log(1).find("the node runs"));

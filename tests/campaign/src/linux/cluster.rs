@@ -184,6 +184,8 @@ impl Cluster {
                 &members.join(","),
             ])
             .args(ports);
+        // A variable, because release 16 refuses the flag.
+        command.env("QUORATE_TRUST_NODE_NETWORK", "true");
         command.args(self.has_leases.then_some("--clock-drift=1000"));
         command.arg("--data").arg(self.data_of(node, seat)).args((!is_founder).then_some("--join"));
         command
