@@ -49,12 +49,17 @@ spec:
             # Keep this list as it is once the cluster has begun.
             - name: POD_FOUNDERS
               value: quorate-0.$(POD_DOMAIN) quorate-1.$(POD_DOMAIN) quorate-2.$(POD_DOMAIN)
+            # Each pod signs its certificate with this authority, and writes its settings to this file.
+            - {name: POD_AUTHORITY, value: /etc/quorate/authority}
+            - {name: POD_ADMIN, value: "127.0.0.1:8379"}
+            - {name: QUORATE_CONFIG, value: /run/quorate/quorate.toml}
+            # Turns TLS between the nodes off. A cluster that runs without TLS needs this to update pod by pod.
+            # - {name: QUORATE_TRUST_NODE_NETWORK, value: "true"}
             - {name: QUORATE_CLUSTER, value: shop-4f1c09}
             - {name: QUORATE_LISTEN, value: "0.0.0.0:7000"}
             - {name: QUORATE_CLIENTS, value: "0.0.0.0:6379"}
             - {name: QUORATE_SENTINEL, value: "0.0.0.0:26379"}
             - {name: QUORATE_MONITOR, value: "0.0.0.0:9379"}
-            - {name: QUORATE_ADMIN, value: "127.0.0.1:8379"}
             - {name: QUORATE_LOG_FORMAT, value: json}
             - name: QUORATE_PASSWORD
               valueFrom: {secretKeyRef: {name: quorate, key: password}}
@@ -92,8 +97,14 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
+            - {name: authority, mountPath: /etc/quorate/authority, readOnly: true}
+            - {name: run, mountPath: /run/quorate}
             - {name: tmp, mountPath: /tmp}
       volumes:
+        # Only a cluster without TLS starts without this secret.
+        - name: authority
+          secret: {secretName: quorate-authority, optional: true, defaultMode: 288} # 0440
+        - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
         - {name: tmp, emptyDir: {}}
   volumeClaimTemplates:
     - metadata:
@@ -138,7 +149,7 @@ spec:
   selector:
     matchLabels: {app: quorate}
 ---
-# The port for nodes has no password, so only nodes may reach it.
+# Only nodes need the port for nodes. Without TLS, nothing else guards it.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -203,7 +203,10 @@ mod tests {
                 }
             }
             let error = passwords(comment, File).expect_err(comment);
-            assert!(error.contains("only comments") && !error.contains("old"), "{error}");
+            assert!(
+                error.contains("only comments") && !error.replace("holds", "").contains("old"),
+                "{error}"
+            );
         }
         assert_eq!(passwords(b"\xa0#old\nnew", File), Ok(vec!["new".to_owned()]));
     }

@@ -1,8 +1,9 @@
 """Runs the real API server and controllers of Kubernetes, and plays the kubelet and the DNS.
 
-Each pod is a process with a new loopback address, and with an /etc/hosts of its own.
+Each pod is a process with a new address in the test's own network, and with an /etc/hosts of its own.
 """
 
+import base64
 import contextlib
 import http.client
 import json
@@ -103,6 +104,24 @@ def start_control_plane() -> None:
     spawn("controllers", controllers.split())
 
 
+def mount_volumes(pod: Any) -> dict[str, str]:
+    """Makes a new folder for each secret and each empty volume. Returns them by their paths in the container."""
+    paths = {mount["name"]: mount["mountPath"] for mount in pod["spec"]["containers"][0]["volumeMounts"]}
+    folders = {}
+    for volume in pod["spec"]["volumes"]:
+        if "secret" not in volume and "medium" not in volume.get("emptyDir", {}):
+            continue
+        folder = Path.cwd() / "volumes" / pod["metadata"]["uid"] / volume["name"]
+        folder.mkdir(parents=True)
+        folders[paths[volume["name"]]] = str(folder)
+        if source := volume.get("secret"):
+            secret = api("GET", f"/api/v1/namespaces/default/secrets/{source['secretName']}")
+            assert secret or source["optional"]
+            for name, content in secret["data"].items() if secret else []:
+                (folder / name).write_bytes(base64.b64decode(content))
+    return folders
+
+
 @dataclass
 class Pod:
     uid: str
@@ -149,16 +168,23 @@ class Kubelet:
     def start(self, name: str, wanted: Any) -> None:
         binding = {"metadata": {"name": name}, "target": {"name": f"machine-of-{name}"}}
         assert api("POST", f"{PODS}/{name}/binding", binding)
-        address = f"127.0.1.{1 + len(self.pods) + len(self.deleted)}"
+        number = 2 + len(self.pods) + len(self.deleted)
+        address = f"192.0.2.{number}"
         container = wanted["spec"]["containers"][0]
-        env = {"PATH": os.environ["PATH"], "QUORATE_DATA": f"{Path.cwd()}/data-{name}"}
+        # The folder `images/TAG`, if there is one, has the programs of that image.
+        path = f"{Path.cwd()}/images/{container['image'].rpartition(':')[2]}:{os.environ['PATH']}"
+        env = {"PATH": path, "QUORATE_DATA": f"{Path.cwd()}/data-{name}"}
+        folders = mount_volumes(wanted)
         for variable in container["env"]:
             value = variable.get("value", PASSWORD)
             if field := variable.get("valueFrom", {}).get("fieldRef"):
                 value = wanted["metadata"][field["fieldPath"].removeprefix("metadata.")]
             for known, text in env.items():
                 value = value.replace(f"$({known})", text)
-            env[variable["name"]] = value.replace("127.0.0.1", address).replace("0.0.0.0", address)
+            for inside, outside in folders.items():
+                if value.startswith(inside):
+                    value = outside + value.removeprefix(inside)
+            env[variable["name"]] = value.replace("127.0.0.1", f"127.0.1.{number}").replace("0.0.0.0", address)
         exports = (f"export {key}={shlex.quote(value)}\n" for key, value in env.items())
         Path(f"{name}.variables").write_text("".join(exports))
         Path(f"{name}.hosts").touch()

@@ -1,4 +1,7 @@
-"""Updates the pods of the manifests beside sick, replaced and crashed pods, and stale DNS. See `.ci/kubernetes`."""
+"""Upgrades the last release's pods, and updates them beside sick, replaced and crashed pods, and stale DNS.
+
+See `.ci/kubernetes`.
+"""
 
 import os
 import subprocess
@@ -76,14 +79,51 @@ def in_pod(name: str, command: str) -> bool:
     return subprocess.call(words) == 0
 
 
+def the_last_release_upgrades_pod_by_pod(released: str, manifests: str) -> None:
+    run(f"sed s/quorate:local/quorate:released/ {released} | kubectl apply --filename -")
+    wait_for_healthy(3)
+    run(f"kubectl apply --filename {manifests}")
+    run("kubectl set env statefulset/quorate QUORATE_TRUST_NODE_NETWORK=true")
+    assert roll_out(timeout=120) == (0, ["quorate-0", "quorate-1", "quorate-2"])
+
+
+def a_full_stop_turns_tls_on() -> None:
+    run(
+        "quorate-certify shop-4f1c09 && kubectl create secret generic quorate-authority"
+        " --from-file shop-4f1c09/authority.pem --from-file shop-4f1c09/authority.key"
+    )
+    run("kubectl set env statefulset/quorate QUORATE_TRUST_NODE_NETWORK-")
+    set_image("secure")
+    kubelet.is_down = True
+    before = len(kubelet.deleted)
+    run("kubectl delete pod --selector app=quorate --wait=false")
+    kubelet.until("all pods are gone", lambda: len(kubelet.deleted) == before + 3)
+    kubelet.until("all pods are ready", lambda: sum(pod.is_ready for pod in kubelet.pods.values()) == 3)
+    kubelet.is_down = False
+    assert all("listening with TLS" in Path(f"{name}.log").read_text() for name in kubelet.pods)
+
+
+def a_wrong_setting_of_may_stop_evicts_nothing() -> None:
+    wait_for_healthy(3)
+    set_image("unasked")
+    variables = Path("quorate-0.variables")
+    right = variables.read_text()
+    variables.write_text(f"{right}export QUORATE_TIMEOUT=soon\n")
+    # The test would give up long before this timeout.
+    assert roll_out(timeout=3600) == (1, [])
+    variables.write_text(right)
+
+
 def a_sick_pod_keeps_the_ready_ones() -> None:
+    wait_for_healthy(3)
     assert may_drain("quorate-2")
+    before = len(kubelet.deleted)
     kubelet.broken.add("quorate-1")
     run("kubectl delete pod quorate-1 --wait=false")
-    kubelet.until("the pod is gone", lambda: kubelet.deleted)
+    kubelet.until("the pod is gone", lambda: kubelet.deleted[before:])
     wait_for_healthy(2)
     set_image("bad")
-    assert kubelet.deleted == ["quorate-1"]
+    assert kubelet.deleted[before:] == ["quorate-1"]
     assert not may_drain("quorate-2")
     assert roll_out(timeout=5) == (1, ["quorate-1"])
     kubelet.broken.clear()
@@ -164,12 +204,9 @@ def a_cluster_without_a_majority_returns(crashing: list[str]) -> None:
 
 
 start_control_plane()
-# The manifests must also apply on top of those of the last release.
-released, manifests = sys.argv[1:]
-run(f"kubectl create namespace old && kubectl --namespace old apply --filename {released}")
-run(f"kubectl --namespace old apply --filename {manifests}")
-run(f"kubectl apply --filename {manifests}")
-wait_for_healthy(3)
+the_last_release_upgrades_pod_by_pod(*sys.argv[1:])
+a_full_stop_turns_tls_on()
+a_wrong_setting_of_may_stop_evicts_nothing()
 a_sick_pod_keeps_the_ready_ones()
 an_up_to_date_successor_stays()
 stale_dns_keeps_the_leader()

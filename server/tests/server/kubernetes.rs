@@ -13,7 +13,7 @@ use quorate_test_support::privileges::without_privileges;
 use tempfile::TempDir;
 use yaml_rust2::{Yaml, YamlLoader};
 
-use crate::cluster::{Process, QUORATE, eventually, has};
+use crate::cluster::{Process, QUORATE, eventually, has, has_openssl_3};
 use crate::page::{Example, examples, is_as_shown};
 
 const NAMESPACE: &str = "shop";
@@ -25,12 +25,12 @@ const KUBECTL_EXEC: &str = r#"kubectl() ( source "$2.variables" && until [ "$1" 
 #[test]
 fn the_page_founds_a_cluster_replaces_a_lost_pod_and_grows() {
     let Some(mut pods) = Pods::new() else { return };
-    let page = quorate_test_support::manual::root().join("docs/operate/kubernetes.md");
-    let page = examples(&fs::read_to_string(page).unwrap());
+    let page = page();
     let backup = page.iter().position(|it| it.command.contains("quorate backup")).unwrap();
     page[..backup].iter().for_each(|example| pods.kubectl(example));
     assert_eq!(pods.redis(2, &["set", "colour", "blue"]), "OK");
     page[backup..].iter().for_each(|example| pods.kubectl(example));
+    (0..MOST_PODS).for_each(|pod| pods.wait_for_log(pod, "listening with TLS"));
 
     // A founder and a replacement keep their ids, although the list of founders is out of date.
     assert_eq!(pods.running.len(), MOST_PODS);
@@ -117,6 +117,20 @@ fn a_volume_that_the_pod_cannot_enter_is_not_called_empty() {
 }
 
 #[test]
+fn a_pod_without_the_authority_runs_only_if_it_trusts_the_network() {
+    let Some(mut pods) = Pods::new() else { return };
+    fs::remove_dir_all(pods.folder.path().join("quorate-authority")).unwrap();
+    pods.start(0);
+    pods.wait_for_log(0, "create the secret quorate-authority");
+    assert_eq!(pods.running.remove(&0).unwrap().0.wait().unwrap().code(), Some(2));
+    assert!(!pods.volume(0).join("node").exists());
+
+    (0..3).for_each(|pod| pods.start_with(pod, &[("QUORATE_TRUST_NODE_NETWORK", "true")]));
+    (0..3).for_each(|pod| pods.wait_for(pod, "readinessProbe"));
+    pods.shell("kubectl exec quorate-1 -- quorate status");
+}
+
+#[test]
 fn the_objects_fit_together() {
     let objects = objects();
     let (set, container) = (&objects[0]["spec"], container(&objects));
@@ -151,7 +165,7 @@ struct Pods {
 impl Pods {
     fn new() -> Option<Pods> {
         static NEXT_ADDRESS: AtomicU32 = AtomicU32::new(100);
-        if !(has("redis-cli", "redis-tools") && has("curl", "curl")) {
+        if !(has("redis-cli", "redis-tools") && has("curl", "curl") && has_openssl_3()) {
             return None;
         }
         // The programs that the Dockerfile copies into the image.
@@ -171,6 +185,7 @@ impl Pods {
         let pods =
             Pods { running: BTreeMap::new(), objects: objects(), folder, network, first_address };
         pods.install_getent();
+        pods.create_authority();
         Some(pods)
     }
 
@@ -186,11 +201,28 @@ impl Pods {
         self.shell("chmod +x getent");
     }
 
+    /// Runs the page's commands for the secret with the CA, which is a folder here.
+    fn create_authority(&self) {
+        for Example { command, .. } in page() {
+            if command.contains("quorate-certify") {
+                self.shell(&command.replace("server/deploy", "."));
+            } else if let Some(secret) = command.strip_prefix("kubectl create secret generic ")
+                && let Some((name, files)) = secret.split_once(" --from-file ")
+            {
+                let files = files.replace("--from-file", "");
+                self.shell(&format!("mkdir {name} && cp {files} {name}"));
+            }
+        }
+    }
+
     /// Does what Kubernetes does after this command.
     fn kubectl(&mut self, Example { command, output }: &Example) {
         let ordinal = |name: &str| name.rsplit('-').next().unwrap().parse::<usize>().unwrap();
         let replicas = self.objects[0]["spec"]["replicas"].as_i64().unwrap() as usize;
         match command.split(' ').skip(1).collect::<Vec<_>>()[..] {
+            // `create_authority` has run these two.
+            [_] if command.contains("quorate-certify") => {}
+            ["create", "secret", "generic", _, "--from-file", ..] => {}
             ["create", "secret", "generic", name, literal, ..] => {
                 let secret = &named(&container(&self.objects)["env"], "QUORATE_PASSWORD");
                 let secret = &secret["valueFrom"]["secretKeyRef"];
@@ -312,8 +344,23 @@ impl Pods {
             assert!(host.starts_with(&self.network), "no pod has the name {host}");
         }
         all.insert("QUORATE_DATA".into(), self.volume(pod).display().to_string());
+        for name in ["POD_AUTHORITY", "QUORATE_CONFIG"] {
+            all.insert(name.into(), self.mounted(pod, &all[name]));
+        }
         all.insert("PATH".into(), format!("{}:/usr/bin:/bin", self.folder.path().display()));
         all
+    }
+
+    /// The place here of a path in the container. It lies in a secret, or in a folder of the pod's own.
+    fn mounted(&self, pod: usize, path: &str) -> String {
+        let mut mounts = container(&self.objects)["volumeMounts"].as_vec().unwrap().iter();
+        let mount = mounts.find(|it| path.starts_with(text(&it["mountPath"]))).unwrap();
+        let volumes = &self.objects[0]["spec"]["template"]["spec"]["volumes"];
+        let secret = named(volumes, text(&mount["name"]))["secret"]["secretName"].as_str();
+
+        let folder = self.folder.path().join(secret.unwrap_or(&self.name(pod)));
+        fs::create_dir_all(&folder).unwrap();
+        path.replacen(text(&mount["mountPath"]), &folder.display().to_string(), 1)
     }
 
     fn probe(&self, pod: usize, probe: &str) -> bool {
@@ -384,6 +431,11 @@ fn root() -> PathBuf {
 
 fn read(file: &str) -> String {
     fs::read_to_string(root().join(file)).unwrap()
+}
+
+fn page() -> Vec<Example> {
+    let page = quorate_test_support::manual::root().join("docs/operate/kubernetes.md");
+    examples(&fs::read_to_string(page).unwrap())
 }
 
 /// The StatefulSet comes first.

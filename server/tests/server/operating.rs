@@ -47,6 +47,8 @@ struct Machines {
     /// `quorate dev` uses ports from this one on.
     dev_port: u16,
     nodes: BTreeMap<u64, Process>,
+    /// The `export` commands so far. They count for all later commands but the nodes.
+    exports: String,
 }
 
 #[test]
@@ -154,6 +156,7 @@ impl Machines {
             network,
             dev_port: (10_000..30_000).step_by(10).find(is_free).expect("there are free ports"),
             nodes: BTreeMap::new(),
+            exports: String::new(),
         }
     }
 
@@ -162,6 +165,8 @@ impl Machines {
         let command = &example.command;
         if command.starts_with("cargo run ") {
             self.start(example, 0);
+        } else if command.starts_with("export ") {
+            self.exports.push_str(&format!("{command}\n"));
         } else if command.starts_with("quorate serve ") && command.contains("$ID") {
             self.nodes.clear();
             let members = command.split([' ', ',']);
@@ -236,6 +241,7 @@ impl Machines {
     fn shell(&self, command: &str, machine: u64) -> Command {
         // Here the nodes run as the user of the test.
         let command = command.trim_start_matches(AS_SERVICE);
+        let exports = if command.starts_with("quorate serve ") { "" } else { &self.exports };
         // Here the machines share their ports, so the usual addresses of a node need another host.
         let usual = |option: &str, port: u16| match command.contains(option) {
             true => String::new(),
@@ -252,7 +258,10 @@ impl Machines {
                 command.replace("/var/lib/quorate", "copy")
             ),
             _ if command.starts_with("quorate ") || command.contains("| quorate ") => {
-                format!("set -o pipefail; export QUORATE_ADMIN=127.0.0.1:8379; {command}")
+                format!("set -o pipefail; export QUORATE_ADMIN=1=127.0.0.1:8379; {command}")
+            }
+            ["server/deploy/quorate-certify", _] => {
+                format!("{}/../{command}", env!("CARGO_MANIFEST_DIR"))
             }
             ["cargo", _] => {
                 let dev = command.replace("cargo run --release -p quorate-server --", "quorate");
@@ -264,7 +273,7 @@ impl Machines {
         let programs = Path::new(QUORATE).parent().expect("the program is in a folder").display();
         let mut shell = Command::new("bash");
         shell
-            .args(["-c", &self.local(&command, machine)])
+            .args(["-c", &format!("{exports}{}", self.local(&command, machine))])
             .env("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap_or_default()))
             .env("ID", machine.to_string())
             // `redis-cli` prints what a person would see.

@@ -1,11 +1,13 @@
 //! The node as a service: its settings, its logs, its exit codes, and the files in `server/deploy`.
 
+use std::os::unix::fs::MetadataExt;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
+use crate::access::certify_until;
 use crate::client::Client;
-use crate::cluster::{Cluster, QUORATE, eventually, has, text};
+use crate::cluster::{Cluster, QUORATE, eventually, free_port, has, has_openssl_3, text};
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy");
 
@@ -98,21 +100,32 @@ fn a_start_that_no_restart_can_repair_exits_with_2() {
 #[test]
 fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     let mut cluster = Cluster::plan_founding("example", &[1]);
-    let password = cluster.folder.path().join("password");
-    std::fs::write(&password, "word").expect("the folder is writable");
-    // The flags of the test replace the file's addresses and paths.
-    let file = format!("{DEPLOY}/quorate.toml");
-    cluster.add_arguments(
-        1,
-        &["--config", &file, "--password-file", text(&password), "--monitor", "127.0.0.1:0"],
-    );
-    cluster.start_all();
-    Client::new(cluster.port(1)).check(&[("AUTH word\r\nSET a 1", "+OK\r\n+OK")]);
-    cluster.operate(1, &["status", "--config", &file, "--password-file", text(&password)]);
-    let (metrics, alerts) =
-        (cluster.http_get(1, "/metrics").expect("the node answers"), deployed("alerts.yml"));
+    let (folder, monitor) = (text(cluster.folder.path()).to_owned(), free_port());
+    let [own, key] = certify_until(&cluster, "node-1.example.quorate", 2100);
+    for (name, source) in [("authority.pem", &own), ("node.pem", &own), ("node.key", &key)] {
+        std::fs::copy(source, format!("{folder}/{name}")).expect("the folder is writable");
+    }
+    // The flags of the test replace the file's addresses.
+    let file = format!("{folder}/quorate.toml");
+    let settings = deployed("quorate.toml").replace("/etc/quorate", &folder);
+    for (name, content) in [(&file, &settings[..]), (&format!("{folder}/password"), "word")] {
+        std::fs::write(name, content).expect("the folder is writable");
+    }
+    cluster.add_arguments(1, &["--config", &file, "--monitor", &format!("127.0.0.1:{monitor}")]);
+    cluster.start(1);
+
+    // With the flag, the harness adds the node's id to its address.
+    cluster.operate(1, &["status", "--config", &file, "--authority", &own]);
+    let mut client = Client::new(cluster.port(1));
+    client.check(&[("PING", "-NOAUTH"), ("AUTH word", "+OK")]);
+    assert_eq!(client.insist("SET a 1"), "+OK\r\n");
+
+    let mut scraper = Client::new(monitor);
+    scraper.send("GET /metrics HTTP/1.0\r\n\r\n");
+    let metrics = std::io::read_to_string(scraper.stream()).expect("the node answers");
+    let alerts = deployed("alerts.yml");
     let words = alerts.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
-    // This node has no certificates. `access.rs` looks for their metrics.
+    // `access.rs` looks for the metrics of certificates.
     for metric in words.filter(|word| word.starts_with("quorate_") && !word.contains("certificate"))
     {
         assert!(metrics.contains(&format!("\n{metric}{{")), "the node has no {metric}");
@@ -133,6 +146,32 @@ fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
         let problems = String::from_utf8_lossy(&output.stderr);
         assert!(!problems.contains("quorate.service"), "{problems}");
     }
+}
+
+#[test]
+fn the_script_for_certificates_keeps_its_authority_and_hides_its_keys() {
+    if !has_openssl_3() {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("the temporary folder is writable");
+    let certify = |words: &str| {
+        let mut script = Command::new(format!("{DEPLOY}/quorate-certify"));
+        script.args(words.split(' ')).current_dir(&folder).output().expect("it runs").status.code()
+    };
+    let path = |name: &str| folder.path().join("shop").join(name);
+    let files =
+        || ["authority.pem", "node-1.pem", "node-1.key"].map(|it| std::fs::read(path(it)).ok());
+
+    assert_eq!(["../shop", "shop node1", "shop authority"].map(certify), [Some(2); 3]);
+    assert_eq!(certify("shop node-1"), Some(0));
+    let first = files();
+    assert_eq!((certify("shop node-2 operator"), files()), (Some(0), first.clone()));
+    for key in ["authority.key", "node-2.key", "operator.key"] {
+        assert_eq!(std::fs::metadata(path(key)).expect("it exists").mode() & 0o077, 0);
+    }
+
+    std::fs::remove_file(path("authority.key")).expect("it exists");
+    assert_eq!((certify("shop node-1"), files()), (Some(1), first));
 }
 
 #[test]
