@@ -121,6 +121,7 @@ impl Builder {
 
     /// Has `judge` decide on each TCP connection to or from another node, before this node sends a byte.
     /// It gets this node's end and then the other one. Its error is the reason that the log and the status show.
+    /// With a screen, a node without TLS does not warn that it is open.
     #[must_use]
     pub fn screen_peers<F>(
         self,

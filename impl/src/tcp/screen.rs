@@ -25,6 +25,10 @@ impl PeerScreen {
         PeerScreen(Some(Arc::new(move |own, other| Box::pin(judge(own, other)))))
     }
 
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.is_some()
+    }
+
     pub(crate) async fn check(&self, stream: &TcpStream) -> Result<(), Fault> {
         let Some(judge) = &self.0 else { return Ok(()) };
 

@@ -155,7 +155,7 @@ impl TcpTransport {
         let incarnation = Incarnation::draw()?;
         let directory = register.own();
         let me = Identity { cluster, id, incarnation, directory, founders: register.founders() };
-        log_start(&me, listening, &security);
+        log_start(&me, listening, &security, &screen);
 
         chunks.set_patience(limits.snapshot_patience);
         let (packets_in, packets) = inbox(limits.inbox, limits.inbox_bytes);
@@ -350,8 +350,11 @@ impl fmt::Debug for TcpTransport {
     }
 }
 
-fn log_start(me: &Identity, listening: SocketAddr, security: &Security) {
+fn log_start(me: &Identity, listening: SocketAddr, security: &Security, screen: &PeerScreen) {
     match security {
+        Security::Open if screen.is_set() => tracing::info!(
+            node = %me.id, cluster = %me.cluster, %listening, "listening without TLS, for screened peers only"
+        ),
         Security::Open => tracing::warn!(
             node = %me.id, cluster = %me.cluster, %listening,
             "OPEN: connections are neither encrypted nor authenticated. Anyone who can reach this \

@@ -149,7 +149,9 @@ fn idle_variables() -> Vec<String> {
     for (name, value) in std::env::vars_os() {
         let name = name.to_string_lossy().into_owned();
         let upper = name.to_uppercase();
-        let is_related = ["QUOR", "PASS", "TRUST_"].iter().any(|part| upper.contains(part));
+        let is_related = ["QUOR", "PASSW", "PASW", "REQUIREPASS", "TRUST_NODE", "TRUST_CLIENT"]
+            .iter()
+            .any(|part| upper.contains(part));
         // Any other name may hold its value, after a mistyped `=`.
         let is_plain =
             name.trim().chars().all(|it| it.is_ascii_alphanumeric() || "_-".contains(it));

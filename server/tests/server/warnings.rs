@@ -6,11 +6,10 @@ mod troubles;
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually};
 
-/// The node's warnings, except that it has no TLS, and that the test's machine is busy.
+/// The node's warnings, except that the test's machine is busy.
 fn warnings(cluster: &Cluster, id: u64) -> Vec<String> {
-    let is_expected = |line: &str| {
-        ["OPEN:", "did not run for a while", "few files"].iter().any(|it| line.contains(it))
-    };
+    let is_expected =
+        |line: &str| ["did not run for a while", "few files"].iter().any(|it| line.contains(it));
     let log = cluster.log(id);
     log.lines().filter(|it| !it.contains(" INFO ") && !is_expected(it)).map(str::to_owned).collect()
 }
