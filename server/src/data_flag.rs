@@ -1,54 +1,82 @@
-//! Notices a `--data` that is too deep. The node's files lie in the folder `node` below `--data`, and
-//! logs and errors print that longer path. As `--data`, it would give the node a new, empty directory inside its real one.
+//! Refuses a `--data` that would start an empty node beside the real data.
+//!
+//! The node's files lie in the folder `node` below `--data`, and logs and errors print that longer path. As
+//! `--data`, it would give the node a new, empty directory inside its real one.
 
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use tracing::warn;
-
+use crate::secrets::BadValue;
 use crate::settings::WrongSetting;
+use crate::settings::paths::looks_like_secret;
 
 /// How the file `identity` begins in every format.
 const SIGNATURE: &[u8] = b"quorate format ";
+/// Release 16 has used these folders in place of a `--data` that looked like a secret.
+const PLACEHOLDERS: [(&str, BadValue); 2] = [
+    (
+        "-----PEM text in place of a file name-----",
+        BadValue(
+            "an earlier release has kept the data in the folder `-----PEM text in place of a file name-----`, \
+             in the working directory. Rename that folder, and give its new name",
+        ),
+    ),
+    (
+        "redis:/HOST:PORT",
+        BadValue(
+            "an earlier release has kept the data in the folder `redis:/HOST:PORT`, in the working directory. \
+             Rename that folder, and give its new name",
+        ),
+    ),
+];
 
-/// Refuses a `--data` that has the files of a node itself. If a further node exists below it, this only warns.
-/// It also warns of a deeper path, such as `DATA/node/log`, which an operator may have chosen on purpose.
-pub(crate) fn check(data: &Path) -> Result<(), WrongSetting> {
-    let inner = data.join("node");
-
-    if !has_identity(data) {
-        if let Some(outer) = enclosing_node(data) {
-            warn_of_nesting("too deep", &inner, &outer);
-        }
-        return Ok(());
+/// Refuses a value for which an earlier release has kept the data in another place.
+pub(crate) fn check_typed(data: &Path) -> Result<(), BadValue> {
+    if data.starts_with("~") && holds_data(data) {
+        return Err(BadValue(
+            "`~` means the home directory, but the data lies below a folder named `~` in the working \
+             directory. Write `./` before the `~`",
+        ));
     }
 
-    if holds_node(&inner) {
-        warn_of_nesting("one level too deep", &inner, data);
-        return Ok(());
+    let was_replaced = looks_like_secret(&data.to_string_lossy()) && !holds_data(data);
+    match PLACEHOLDERS.iter().find(|(folder, _)| was_replaced && holds_data(Path::new(folder))) {
+        Some((_, remedy)) => Err(*remedy),
+        None => Ok(()),
     }
-
-    let remedy = remedy(data);
-    let data = data.display();
-    Err(WrongSetting(format!(
-        "--data is one level too deep: {data} has the files of a node, which belong in a folder `node` \
-         below --data. {remedy}"
-    )))
 }
 
-fn warn_of_nesting(mistake: &str, inner: &Path, outer: &Path) {
-    let remedy = remedy(outer);
-    let inner = inner.display();
-    let outer = outer.display();
+/// Whether `quorate serve` or `quorate dev` has used this `--data`.
+fn holds_data(data: &Path) -> bool {
+    ["node", "1/node"].iter().any(|folder| holds_node(&data.join(folder)))
+}
 
-    warn!(
-        "--data may be {mistake}: it chooses the node in {inner}, but {outer} has the files of a node \
-         too. Keep both folders. Take these steps only if keys are missing. Stop the clients, back up this \
-         cluster into FILE, stop each node with this warning, and move {inner} to a new place outside \
-         {outer}. {remedy}. Once the old keys are back, back them up into another file. Then `quorate \
-         restore --overwrite FILE` can add the newer keys. That replaces each old key that FILE has too"
-    );
+/// Refuses a `--data` that has the files of a node itself, or that lies among them.
+pub(crate) fn check(data: &Path) -> Result<(), WrongSetting> {
+    let (mistake, outer) = match enclosing_node(data) {
+        _ if has_identity(data) => ("one level too deep", data.to_owned()),
+        Some(outer) => ("too deep", outer),
+        None => return Ok(()),
+    };
+
+    let inner = data.join("node");
+    let has_inner_node = holds_node(&inner);
+    let (remedy, inner, outer) = (remedy(&outer), inner.display(), outer.display());
+
+    Err(WrongSetting(if has_inner_node {
+        format!(
+            "--data is {mistake}: {outer} has the files of a node, and {inner} has those of a second one. \
+             Keep both folders. First move {inner} into a new folder outside {outer}. To serve the second \
+             node, give that new folder as --data. Or serve the first node: {remedy}. The manual's page \
+             on recovery says how to merge their keys"
+        )
+    } else {
+        format!(
+            "--data is {mistake}: {outer} has the files of a node, which belong in a folder `node` below \
+             --data. {remedy}"
+        )
+    }))
 }
 
 /// The nearest folder around `data` that has the files of a node.

@@ -34,7 +34,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::level_filters::LevelFilter;
@@ -60,7 +60,7 @@ struct CommandLine {
     #[arg(long, global = true, value_name = "LEVEL")]
     log: Option<LevelFilter>,
     /// The form of log lines
-    #[arg(long, global = true, default_value = "text", value_name = "FORMAT")]
+    #[arg(long, global = true, default_value = "text", ignore_case = true, value_name = "FORMAT")]
     log_format: LogFormat,
     /// A TOML file whose keys are flags, such as max-memory = "8GiB". A variable such as
     /// QUORATE_MAX_MEMORY overrides the file, and a flag overrides both
@@ -99,32 +99,30 @@ enum ServerCommand {
 }
 
 fn main() -> ExitCode {
-    let arguments: Vec<_> = std::env::args_os().map(secrets::hide_secret).collect();
+    let arguments: Vec<_> = std::env::args_os().collect();
     // Only a node starts this command, so the help does not list it.
     if arguments.get(1).is_some_and(|command| command == script::worker::COMMAND) {
         return script::worker::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
 
-    let (line, warnings) = parse(arguments);
+    let line = parse(arguments).unwrap_or_else(|error| error.exit());
     serve::memory::share_arenas();
-    start_logging(&line, &warnings);
+    start_logging(&line);
     run_to_the_end(line.command)
 }
 
-/// The command line with its variables and its file, and the warnings about them. Exits if a setting is wrong.
-fn parse(arguments: Vec<OsString>) -> (CommandLine, Vec<String>) {
-    let mut warnings = Vec::new();
-    let arguments = settings::complete(CommandLine::command(), arguments, &mut warnings)
-        .unwrap_or_else(|error| refuse(&error));
+/// The command line with its variables and its file.
+fn parse(arguments: Vec<OsString>) -> Result<CommandLine, clap::Error> {
+    let definition = settings::paths::resolve_all(CommandLine::command(), data_flag::check_typed);
+    let line = CommandLine::from_arg_matches(&settings::parse(&definition, arguments)?)?;
 
-    let line = CommandLine::parse_from(arguments);
     if let ServerCommand::Serve(options) = &line.command {
-        options.check().unwrap_or_else(|error| refuse(&error));
+        options.check().map_err(|error| settings::refusal(&error))?;
     }
-    (line, warnings)
+    Ok(line)
 }
 
-fn start_logging(line: &CommandLine, warnings: &[String]) {
+fn start_logging(line: &CommandLine) {
     let usual = match line.command {
         ServerCommand::Serve(_) => LevelFilter::INFO,
         _ => LevelFilter::WARN,
@@ -136,10 +134,6 @@ fn start_logging(line: &CommandLine, warnings: &[String]) {
         ServerCommand::Backup(backup) if files::gets_errors(&backup.file) => logging::mute(),
         ServerCommand::Recover(recover) if files::gets_errors(&recover.file) => logging::mute(),
         _ => {}
-    }
-
-    for warning in warnings {
-        tracing::warn!("{warning}");
     }
 }
 
@@ -182,11 +176,6 @@ fn runtime_for(command: &ServerCommand) -> std::io::Result<Runtime> {
         builder.worker_threads(cores.div_ceil(2));
     }
     builder.enable_all().build()
-}
-
-/// Exits as clap does after a wrong flag.
-fn refuse(error: &str) -> ! {
-    clap::Error::raw(clap::error::ErrorKind::InvalidValue, format!("{error}\n")).exit()
 }
 
 async fn run(command: ServerCommand) -> Result<(), CommandError> {

@@ -90,14 +90,8 @@ impl KeyValueServer {
         access.reload(&options.access);
 
         if let Security::Tls(used) = security {
-            match options.tls.reload(used) {
-                Ok(()) => {
-                    if let Some(pem) = options.tls.authority() {
-                        authority.read(&pem);
-                    }
-                }
-                Err(error) => warn!(%error, "cannot reload the certificates, so the old ones stay"),
-            }
+            options.tls.reload(used);
+            authority.read(security);
         } else if options.access.is_empty() {
             warn!(
                 "the node has no file to reload: it started without a password file or a certificate"
@@ -383,7 +377,7 @@ async fn open_ports(
 ) -> Result<(ServerPorts, Credentials), CommandError> {
     let security = options.tls.security()?;
     let authority = AuthorityExpiry::default();
-    authority.read(&options.tls.authority().unwrap_or_default());
+    authority.read(&security);
     let access = Arc::new(ClientAccess::open(&options.access)?);
 
     let clients = plan.clients.listen().await?;

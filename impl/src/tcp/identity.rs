@@ -37,13 +37,14 @@ pub struct Identity {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ClusterId(String);
 
-/// This cannot be the name of a cluster.
+/// This cannot be the name of a cluster. The error leaves the text out, which may be a misplaced secret.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error(
-    "`{0}` cannot name a cluster: use 1 to 63 letters a-z, digits and hyphens, \
+    "the name of a cluster must have 1 to 63 letters a-z, digits and hyphens, \
      with no hyphen at either end"
 )]
-pub struct BadClusterId(String);
+#[non_exhaustive]
+pub struct BadClusterId;
 
 impl ClusterId {
     /// The maximum length of a name in bytes.
@@ -60,7 +61,7 @@ impl ClusterId {
             && name.bytes().all(inside)
             && !name.starts_with('-')
             && !name.ends_with('-');
-        if fits { Ok(ClusterId(name)) } else { Err(BadClusterId(name)) }
+        if fits { Ok(ClusterId(name)) } else { Err(BadClusterId) }
     }
 
     /// The hash of the name, for places that have only room for a number.
@@ -122,7 +123,7 @@ mod tests {
             assert_eq!(ClusterId::new(good).map(|id| id.as_str().to_owned()), Ok(good.to_owned()));
         }
         for bad in ["", "-a", "a-", "Shop", "a.b", "a b", "ü", &"x".repeat(64)] {
-            assert_eq!(ClusterId::new(bad), Err(BadClusterId(bad.to_owned())));
+            assert_eq!(ClusterId::new(bad), Err(BadClusterId));
         }
     }
 

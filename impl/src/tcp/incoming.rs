@@ -31,7 +31,6 @@ use super::trouble::TroubleKind;
 use super::wire_error::WireError;
 use crate::peers::introduction::{FIRST_VERSION, Locations};
 use crate::transport::inbox;
-use tokio_rustls::rustls::pki_types::CertificateDer;
 
 /// A node that has passed the handshake.
 struct Visitor {
@@ -115,9 +114,7 @@ async fn admit(shared: &TransportState, stream: TcpStream) -> Result<Visitor, Fa
         }
         (Security::Tls(tls), true) => match tls.accept(stream).await {
             Ok(stream) => {
-                let shown = stream.get_ref().1.peer_certificates();
-                let shown = shown.and_then(<[_]>::first).cloned();
-                let shown = shown.map(CertificateDer::into_owned);
+                let shown = stream.shown().cloned();
                 let cluster = &shared.me.cluster;
                 let is = |id| shown.as_ref().is_some_and(|it| tls::proves(it, cluster, id));
                 welcome(shared, Box::new(stream), is).await

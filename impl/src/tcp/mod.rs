@@ -51,8 +51,10 @@ mod log_limit;
 mod operator;
 mod peer;
 pub(crate) mod peer_verification;
-mod pem;
+pub mod pem;
+mod pem_blocks;
 mod queue;
+mod revocation;
 #[cfg(test)]
 mod samples;
 pub(crate) mod screen;
@@ -63,6 +65,9 @@ mod status;
 pub mod tls;
 mod transport;
 mod trouble;
+mod trust;
+mod trusted_stream;
+mod verifier;
 mod wire_error;
 
 pub use crate::peers::addresses::Addresses;

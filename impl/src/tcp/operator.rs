@@ -18,7 +18,8 @@ pub fn operator_name(cluster: &ClusterId) -> String {
 
 impl Tls {
     /// Accepts an operator's connection to an admin interface of this node. The authority must have
-    /// signed the operator's certificate, with the name from [`operator_name`].
+    /// signed the operator's certificate, with the name from [`operator_name`]. The connection fails once a
+    /// [reload](Tls::reload_authority) takes the trust in that certificate away.
     ///
     /// # Errors
     /// The other side has no such certificate, or the connection broke.
@@ -51,10 +52,9 @@ impl Tls {
         node: Option<NodeId>,
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
         let stream = self.accept(stream).await.map_err(|(error, _)| error)?;
-        let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
 
         let name = operator_name(cluster);
-        match certificates.first() {
+        match stream.shown() {
             Some(shown) if has_name(shown, &name) => Ok(stream),
             Some(shown) if node.is_some_and(|node| proves(shown, cluster, node)) => Ok(stream),
             _ => {

@@ -1,146 +1,108 @@
-//! Reads PEM files. Any of them may hold a private key, so no error quotes a file.
+//! Reads certificates, keys and revocation lists from PEM files, as people and OpenSSL save them.
+//!
+//! A file may be joined from several, with or without a line end between them. A block behind `#`, `//` or `;`
+//! does not count, and gets a warning. Any other mark of a comment is an error, and so is a damaged block.
+//! Any file may hold a private key, so no error quotes a file.
 
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::pki_types::pem::{Error, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tracing::warn;
 
+use super::pem_blocks::{PemBlock, blocks};
+use super::revocation::RevocationList;
 use super::tls::TlsError;
 
-const BEGIN: &str = "-----BEGIN ";
-const END: &str = "-----END ";
-const BYTE_ORDER_MARK: char = '\u{feff}';
-/// What may stand between two files that were joined without a line end.
-const BLANKS: [char; 3] = [' ', '\t', BYTE_ORDER_MARK];
+pub(super) const AUTHORITY_FILE: &str = "file of the authority";
 
-pub(super) fn authorities(pem: &[u8]) -> Result<RootCertStore, TlsError> {
-    let file = "file of the authority";
-
-    let mut roots = RootCertStore::empty();
-    for (number, root) in (1..).zip(certificates(file, pem)?) {
-        roots.add(root).map_err(|_| TlsError::Pem { file, error: damaged(number) })?;
-    }
-    Ok(roots)
-}
-
-/// Returns at least one certificate.
-pub(super) fn certificate_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+/// Reads a certificate and its intermediate ones. Returns at least one.
+///
+/// # Errors
+/// The file is damaged, or has no certificate.
+pub fn certificate_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let file = "file of the certificate";
 
-    let chain = certificates(file, pem)?;
-    for (number, certificate) in (1..).zip(&chain) {
-        // No error, because peers ignore a certificate that they do not need. OpenSSL refuses the chain.
-        if !is_readable(certificate) {
-            warn!(file, "{}", damaged(number));
-        }
+    let contents = PemContents::read(file, pem)?.with_certificates(file)?;
+    if !contents.lists.is_empty() {
+        warn!(file, "a revocation list counts only in the file of the authority");
     }
-    Ok(chain)
+    Ok(contents.certificates)
 }
 
-pub(super) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+/// Reads an unencrypted private key.
+///
+/// # Errors
+/// The file is damaged, or does not have exactly one such key.
+pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     let file = "file of the private key";
 
-    let key = PrivateKeyDer::from_pem_slice(&separate(Some(file), pem));
-    key.map_err(|error| unreadable(file, &error))
-}
-
-fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    if String::from_utf8_lossy(pem).contains("-----BEGIN X509 CRL-----") {
-        warn!(file, "skipping a revocation list: to refuse a certificate, replace its authority");
-    }
-
-    let all: Result<Vec<_>, _> =
-        CertificateDer::pem_slice_iter(&separate(Some(file), pem)).collect();
-    let all = all.map_err(|error| unreadable(file, &error))?;
-    if all.is_empty() {
-        return Err(TlsError::Pem { file, error: "the file contains no certificate".into() });
-    }
-    Ok(all)
-}
-
-/// Adds the line end that is missing where `cat` has joined two PEM files. Without it, rustls skips
-/// the second file. A damaged second file stays skipped, with a warning. So does a part that has
-/// other text before its BEGIN.
-///
-/// [`Tls`](super::Tls) does this itself. Call it for files that you give to rustls.
-#[must_use]
-pub fn separate_pem(pem: &[u8]) -> Vec<u8> {
-    separate(None, pem)
-}
-
-/// Each warning names the file itself. Under tracing's feature `log`, a span would be a warning too.
-fn separate(file: Option<&str>, pem: &[u8]) -> Vec<u8> {
-    let text = String::from_utf8_lossy(pem);
-    let mut parts = text.split(BEGIN);
-    let mut separated = parts.next().unwrap_or_default().to_owned();
-
-    for part in parts {
-        let section = format!("{BEGIN}{part}");
-
-        let before = separated.rsplit(['\n', '\r']).next().unwrap_or_default();
-        let is_joined = is_between_files(before);
-
-        if is_joined && is_intact(&section) {
-            separated.push('\n');
-        } else if is_joined {
-            // Release 8 accepts such a file, so this is no error.
-            warn!(file, "skipping a damaged part of a PEM file: check the certificate files");
-        } else if !before.is_empty() && is_intact(&section) {
-            warn!(
-                file,
-                "skipping a part of a PEM file that has text before -----BEGIN: delete that part, \
-                 or put -----BEGIN at the start of a line"
-            );
-        }
-        separated.push_str(&section);
-    }
-    separated.into_bytes()
-}
-
-/// Whether a line's text before BEGIN is only the end of one file, or the byte order mark of the next.
-/// Anything else may be meant to disable a certificate, even one further dash.
-fn is_between_files(before: &str) -> bool {
-    let text = before.trim_matches(BLANKS);
-    if text.is_empty() {
-        return before.contains(BYTE_ORDER_MARK);
-    }
-
-    // A damaged file may stand on this line as a whole. It must not hide the file after it.
-    let mut pieces = text.split(BEGIN);
-    let first = pieces.next().unwrap_or_default();
-    let is_whole = |piece: &str| piece.find(END).is_some_and(|at| is_end_marker(&piece[at..]));
-    (first.is_empty() || is_end_marker(first)) && pieces.all(is_whole)
-}
-
-/// Whether the text is `-----END LABEL-----`, with only blanks after it.
-fn is_end_marker(text: &str) -> bool {
-    let label_and_rest = text.strip_prefix(END).and_then(|end| end.split_once("-----"));
-    label_and_rest.is_some_and(|(_, rest)| rest.trim_matches(BLANKS).is_empty())
-}
-
-/// The parser also decodes a section that is no certificate, and reports its damage.
-fn is_intact(section: &str) -> bool {
-    let mut found = CertificateDer::pem_slice_iter(section.as_bytes());
-    found.all(|it| it.is_ok_and(|der| is_readable(&der)))
-}
-
-/// A certificate that has lost a whole line is still valid base64, so only its parser notices.
-fn is_readable(certificate: &CertificateDer<'_>) -> bool {
-    webpki::anchor_from_trusted_cert(certificate).is_ok()
-}
-
-fn damaged(number: usize) -> String {
-    format!("certificate {number} is damaged or unsupported: copy it again, or replace it")
-}
-
-/// The parser's own errors quote the file, as numbers.
-fn unreadable(file: &'static str, error: &Error) -> TlsError {
-    let cause = match error {
-        Error::NoItemsFound => "the file contains no unencrypted private key",
-        Error::Base64Decode(_) => "the text between BEGIN and END is damaged or encrypted",
-        _ => {
-            "the file is damaged or truncated. BEGIN and END must each stand on a line of their own"
-        }
+    let mut keys = PemContents::read(file, pem)?.keys.into_iter();
+    let error = match (keys.next(), keys.next()) {
+        (Some(key), None) => return Ok(key),
+        (None, _) => "the file contains no unencrypted private key",
+        _ => "the file contains several private keys: keep only the one of the certificate",
     };
-    TlsError::Pem { file, error: cause.into() }
+    Err(TlsError::Pem { file, error: error.to_owned() })
+}
+
+/// What a file holds. One file may serve as the authority, the certificate and the key.
+#[derive(Default)]
+pub(super) struct PemContents {
+    pub(super) certificates: Vec<CertificateDer<'static>>,
+    pub(super) lists: Vec<RevocationList>,
+    keys: Vec<PrivateKeyDer<'static>>,
+}
+
+impl PemContents {
+    /// Has at least one certificate.
+    pub(super) fn of_authority(pem: &[u8]) -> Result<PemContents, TlsError> {
+        PemContents::read(AUTHORITY_FILE, pem)?.with_certificates(AUTHORITY_FILE)
+    }
+
+    fn read(file: &'static str, pem: &[u8]) -> Result<PemContents, TlsError> {
+        let mut contents = PemContents::default();
+        for block in blocks(file, pem).map_err(|error| TlsError::Pem { file, error })? {
+            let line = block.line;
+            contents.add(file, &block).map_err(|why| TlsError::Pem {
+                file,
+                error: format!("the block at line {line} {why}"),
+            })?;
+        }
+        Ok(contents)
+    }
+
+    fn with_certificates(self, file: &'static str) -> Result<PemContents, TlsError> {
+        if self.certificates.is_empty() {
+            return Err(TlsError::Pem { file, error: "the file contains no certificate".into() });
+        }
+        Ok(self)
+    }
+
+    /// An error continues the words "the block".
+    fn add(&mut self, file: &str, block: &PemBlock) -> Result<(), &'static str> {
+        let der = block.pem.contents().to_vec();
+        match block.pem.tag() {
+            "CERTIFICATE" => {
+                // A certificate that has lost a whole line is still valid base64.
+                let certificate = CertificateDer::from(der);
+                webpki::anchor_from_trusted_cert(&certificate).map_err(
+                    |_| "is damaged, or an unsupported certificate: copy it again, or replace it",
+                )?;
+                self.certificates.push(certificate);
+            }
+            "X509 CRL" => self.lists.push(RevocationList::from_der(&der, block.line)?),
+            "PRIVATE KEY" => self.keys.push(PrivateKeyDer::Pkcs8(der.into())),
+            "RSA PRIVATE KEY" => self.keys.push(PrivateKeyDer::Pkcs1(der.into())),
+            "EC PRIVATE KEY" => self.keys.push(PrivateKeyDer::Sec1(der.into())),
+            // `openssl ecparam -genkey` writes this block before the key, which names its curve too.
+            "EC PARAMETERS" => {}
+            "ENCRYPTED PRIVATE KEY" | "CERTIFICATE REQUEST" | "PUBLIC KEY" | "DH PARAMETERS" => {
+                let kind = block.pem.tag();
+                warn!(file, line = block.line, kind, "a PEM block of this kind does not count");
+            }
+            _ => {
+                return Err("is no CERTIFICATE, X509 CRL or PRIVATE KEY: convert it with \
+                            openssl, or delete it");
+            }
+        }
+        Ok(())
+    }
 }

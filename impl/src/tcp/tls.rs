@@ -8,7 +8,8 @@
 //! can move to any address with its certificate. A connection is refused if the certificate does
 //! not have the name of the node that the handshake claims.
 //!
-//! Sessions are not resumed, so every connection checks the certificate again.
+//! The file of the authority may also hold revocation lists. Sessions are not resumed, so every connection checks
+//! the certificate again. After [`Tls::reload`], the open connections do so too.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,13 +21,14 @@ use std::time::SystemTime;
 use quorate_spec::NodeId;
 use thiserror::Error;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
-use tokio_rustls::{client, server};
 
 use super::credentials::{Credentials, has_name};
 use super::identity::ClusterId;
-pub use super::pem::separate_pem;
+use super::trust::Trust;
+use super::trusted_stream::TrustedStream;
 use crate::runtime::lock::lock;
 
 /// Whether connections are encrypted. It must be the same on all nodes.
@@ -46,7 +48,8 @@ pub enum Security {
 pub struct Tls(Arc<Mutex<TlsState>>);
 
 struct TlsState {
-    credentials: Arc<Credentials>,
+    /// Each open connection follows the changes.
+    credentials: watch::Sender<Arc<Credentials>>,
     /// The names of the nodes that were started with these files. New files must have them too.
     names: BTreeSet<String>,
 }
@@ -81,26 +84,60 @@ pub enum TlsError {
 
 impl Tls {
     /// Reads the certificates from PEM files: those of the authority, this node's chain with its
-    /// own certificate first, and this node's private key.
+    /// own certificate first, and this node's private key. The file of the authority may also hold revocation
+    /// lists. See [`pem`](super::pem) for the text that a file may have.
     ///
     /// # Errors
     /// A file is unreadable, or the files do not match each other.
     pub fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Tls, TlsError> {
-        let credentials = Arc::new(Credentials::from_pem(authority, chain, key)?);
+        let credentials = Credentials::from_pem(Trust::from_pem(authority)?.into(), chain, key)?;
+        let credentials = watch::Sender::new(Arc::new(credentials));
         Ok(Tls(Arc::new(Mutex::new(TlsState { credentials, names: BTreeSet::new() }))))
     }
 
-    /// Replaces the files of [`Tls::from_pem`] while the node runs. New connections use the new files,
-    /// and open ones stay.
+    /// Replaces the files of [`Tls::from_pem`] while the node runs: first [the authority](Tls::reload_authority),
+    /// and then [the certificate](Tls::reload_certificate).
+    ///
+    /// # Errors
+    /// The node could not start with these files. It keeps its old certificate and key then. A valid file of the
+    /// authority counts all the same.
+    pub fn reload(&self, authority: &[u8], chain: &[u8], key: &[u8]) -> Result<(), TlsError> {
+        self.reload_authority(authority)?;
+        self.reload_certificate(chain, key)
+    }
+
+    /// Replaces the authorities and the revocation lists. An open connection of a node or an operator closes if
+    /// the other side's certificate is not trusted any more. The other connections stay.
+    ///
+    /// # Errors
+    /// The file is unusable. The node keeps the old one then.
+    pub fn reload_authority(&self, authority: &[u8]) -> Result<(), TlsError> {
+        let trust = Trust::from_pem(authority)?;
+
+        let state = lock(&self.0);
+        let credentials = state.credentials.borrow().with_trust(trust)?;
+        state.credentials.send_replace(Arc::new(credentials));
+        Ok(())
+    }
+
+    /// Replaces this node's certificate and key, for new connections.
     ///
     /// # Errors
     /// The node could not start with these files. It keeps the old ones then.
-    pub fn reload(&self, authority: &[u8], chain: &[u8], key: &[u8]) -> Result<(), TlsError> {
-        let credentials = Credentials::from_pem(authority, chain, key)?;
-        let mut state = lock(&self.0);
+    pub fn reload_certificate(&self, chain: &[u8], key: &[u8]) -> Result<(), TlsError> {
+        let state = lock(&self.0);
+        let trust = Arc::clone(&state.credentials.borrow().trust);
+
+        let credentials = Credentials::from_pem(trust, chain, key)?;
         state.names.iter().try_for_each(|name| credentials.verify(name))?;
-        state.credentials = Arc::new(credentials);
+        state.credentials.send_replace(Arc::new(credentials));
         Ok(())
+    }
+
+    /// The certificates in the file of the authority, in their order.
+    #[must_use]
+    pub fn authorities(&self) -> Vec<CertificateDer<'static>> {
+        self.credentials().0.trust.certificates.clone()
     }
 
     /// When the certificate or an intermediate one expires. `None` if the authority has not signed it.
@@ -110,18 +147,21 @@ impl Tls {
     }
 
     pub(super) fn validity(&self) -> Option<Range<SystemTime>> {
-        self.credentials().validity.clone()
+        self.credentials().0.validity.clone()
     }
 
-    fn credentials(&self) -> Arc<Credentials> {
-        Arc::clone(&lock(&self.0).credentials)
+    /// The present credentials, and the reloads after them.
+    fn credentials(&self) -> (Arc<Credentials>, watch::Receiver<Arc<Credentials>>) {
+        let mut reloads = lock(&self.0).credentials.subscribe();
+        let present = Arc::clone(&reloads.borrow_and_update());
+        (present, reloads)
     }
 
     /// Checks that peers will accept this certificate from the node `id`, and holds later files to that.
     pub(crate) fn claim(&self, cluster: &ClusterId, id: NodeId) -> Result<(), TlsError> {
         let name = certificate_name(cluster, id);
         let mut state = lock(&self.0);
-        state.credentials.verify(&name)?;
+        state.credentials.borrow().verify(&name)?;
         state.names.insert(name);
         Ok(())
     }
@@ -132,12 +172,14 @@ impl Tls {
         stream: TcpStream,
         cluster: &ClusterId,
         id: NodeId,
-    ) -> io::Result<client::TlsStream<TcpStream>> {
+    ) -> io::Result<TrustedStream> {
         let name = ServerName::try_from(certificate_name(cluster, id)).map_err(io::Error::other)?;
-        let stream = self.credentials().connector.connect(name, stream).await?;
+        let (credentials, reloads) = self.credentials();
+        let stream = credentials.connector.connect(name, stream).await?;
+        let stream = TrustedStream::new(stream.into(), reloads);
 
         // rustls also accepts a wildcard.
-        match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
+        match stream.shown() {
             Some(shown) if proves(shown, cluster, id) => Ok(stream),
             _ => {
                 Err(io::Error::other(Error::InvalidCertificate(CertificateError::NotValidForName)))
@@ -151,8 +193,10 @@ impl Tls {
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
-    ) -> Result<server::TlsStream<TcpStream>, (io::Error, TcpStream)> {
-        self.credentials().acceptor.accept(stream).into_fallible().await
+    ) -> Result<TrustedStream, (io::Error, TcpStream)> {
+        let (credentials, reloads) = self.credentials();
+        let stream = credentials.acceptor.accept(stream).into_fallible().await?;
+        Ok(TrustedStream::new(stream.into(), reloads))
     }
 }
 
@@ -181,6 +225,11 @@ pub enum TlsFault {
         "TLS: the other side's certificate has expired, or is not valid yet: renew it, or set the clocks"
     )]
     Expired,
+    /// A revocation list of this node names the other side's certificate.
+    #[error(
+        "TLS: the other side's certificate is revoked: remove that node, or give it a new key and certificate"
+    )]
+    Revoked,
     /// The other side's certificate belongs to another node.
     #[error(
         "TLS: the certificate belongs to another node than expected: check the address and the certificate"
@@ -213,6 +262,7 @@ impl TlsFault {
                 | CertificateError::ExpiredContext { .. }
                 | CertificateError::NotValidYet
                 | CertificateError::NotValidYetContext { .. } => TlsFault::Expired,
+                CertificateError::Revoked => TlsFault::Revoked,
                 CertificateError::NotValidForName
                 | CertificateError::NotValidForNameContext { .. } => TlsFault::OtherNode,
                 _ => TlsFault::Other(error.to_string()),
@@ -226,6 +276,7 @@ impl TlsFault {
                 AlertDescription::CertificateExpired => {
                     TlsFault::OwnRefused("it has expired, or is not valid yet")
                 }
+                AlertDescription::CertificateRevoked => TlsFault::OwnRefused("it is revoked"),
                 AlertDescription::BadCertificate => {
                     TlsFault::OwnRefused("it belongs to another node, or is damaged")
                 }

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::rig::{Authority, End, cluster, options, soon, tls};
 
-fn named(name: &str) -> impl FnOnce(&mut CertificateParams) {
+pub(crate) fn named(name: &str) -> impl FnOnce(&mut CertificateParams) {
     move |it| it.subject_alt_names = vec![SanType::DnsName(name.try_into().expect("it is ASCII"))]
 }
 
@@ -39,7 +39,7 @@ async fn a_node_does_not_start_with_a_certificate_that_peers_would_refuse() {
 }
 
 /// Whether the node accepts the operator, and whether the operator takes the node for node 1.
-async fn handshake(node: &Tls, operator: &Tls) -> (bool, bool) {
+pub(crate) async fn handshake(node: &Tls, operator: &Tls) -> (bool, bool) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
     let out =
         TcpStream::connect(listener.local_addr().expect("it is bound")).await.expect("it listens");

@@ -12,6 +12,7 @@ mod nodes;
 mod pem;
 mod proxy;
 mod released;
+mod revocation;
 mod rig;
 #[path = "../common/tcp.rs"]
 mod settings;

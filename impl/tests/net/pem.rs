@@ -1,9 +1,8 @@
-//! PEM files that are malformed or joined.
+//! PEM files that are malformed, joined, commented out, or saved in unusual ways.
 
 use std::fs;
 
 use quorate::tcp::{Tls, TlsError};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tracing::subscriber::{NoSubscriber, with_default};
 use tracing::{Dispatch, Level};
 use tracing_subscriber::fmt::format::FmtSpan;
@@ -27,23 +26,23 @@ fn no_error_quotes_a_malformed_key_in_any_file() {
     let running = read(&root, &chain, &key).expect("the files match");
     assert_eq!(format!("{running:?}"), "Tls { .. }");
 
-    let one_line =
-        "the file is damaged or truncated. BEGIN and END must each stand on a line of their own";
-    let damaged = "the text between BEGIN and END is damaged or encrypted";
-    for (malformed, cause) in [
-        (key.replace('\n', " "), one_line),
-        (key.replace('\n', "\\n"), one_line),
-        (key.replacen('\n', "", 1), one_line),
-        (key[..100].to_owned(), one_line),
-        (chain.clone() + &key.replace('\n', ""), one_line),
-        (key.replacen('\n', "\n!", 1), damaged),
+    let lines = chain.lines().count();
+    for (malformed, line) in [
+        (key.replace('\n', "\\n"), 1),
+        (key[..100].to_owned(), 1),
+        (key[..100].to_owned() + &chain, 1),
+        (chain.clone() + &key[..15], lines + 1),
+        (chain.clone() + &key[..8], lines + 1),
+        (chain.clone() + key.split_once('\n').expect("it has lines").1, lines + 1),
+        (key.replacen('\n', "\n!", 1), 1),
     ] {
+        let cause = format!("the block at line {line} is damaged or truncated: copy it again");
         for (file, [root, chain, key]) in [
             ("file of the authority", [&malformed, &chain, &key]),
             ("file of the certificate", [&root, &malformed, &key]),
             ("file of the private key", [&root, &chain, &malformed]),
         ] {
-            let expected = Err(TlsError::Pem { file, error: cause.to_owned() });
+            let expected = Err(TlsError::Pem { file, error: cause.clone() });
             assert_eq!(read(root, chain, key).map(drop), expected);
             assert_eq!(running.reload(root.as_bytes(), chain.as_bytes(), key.as_bytes()), expected);
         }
@@ -51,112 +50,140 @@ fn no_error_quotes_a_malformed_key_in_any_file() {
 }
 
 #[test]
-fn an_error_names_the_authority_that_has_lost_a_line() {
+fn an_error_names_the_certificate_that_has_lost_a_line() {
     let authority = Authority::new();
-    let (chain, key) = authority.pem(1, 4000);
+    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
     let other = Authority::new().root_pem();
     let damaged = other.replace(other.lines().nth(3).expect("the certificate is longer"), "");
 
-    let error = "certificate 2 is damaged or unsupported: copy it again, or replace it".to_owned();
-    let expected = Err(TlsError::Pem { file: "file of the authority", error });
-    assert_eq!(read(&(authority.root_pem() + &damaged), &chain, &key).map(drop), expected);
-}
-
-#[test]
-fn every_part_of_a_joined_file_is_read() -> Result<(), rcgen::Error> {
-    let authority = |name: &str| {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, name);
-        params
-    };
-    let root = CertifiedIssuer::self_signed(authority("root"), KeyPair::generate()?)?;
-    let middle = CertifiedIssuer::signed_by(authority("middle"), KeyPair::generate()?, &root)?;
-    let key = KeyPair::generate()?;
-    let own = CertificateParams::default().signed_by(&key, &middle)?.pem();
-    let key = key.serialize_pem();
-    let other = Authority::new().root_pem();
-    assert!(!is_trusted(&root.pem(), &own, &key));
-
-    for between in ["", " ", "\u{feff}", "\r\n\u{feff}", "\n"] {
-        let roots = [other.trim_end(), &root.pem()].join(between);
-        let all = [own.trim_end(), middle.pem().trim_end(), &key].join(between);
-        assert!(is_trusted(&roots, &all, &all), "{between:?}");
-    }
-    Ok(())
-}
-
-#[test]
-fn a_damaged_part_that_was_joined_refuses_nothing_and_hides_no_other_part() {
-    let authority = Authority::new();
-    let other = Authority::new().root_pem();
-    let (chain, key) = authority.pem(1, 4000);
-
-    for content in ["\n!\n", "\nAAAA\n", " AAAA "] {
-        let damaged = format!("-----BEGIN CERTIFICATE-----{content}-----END CERTIFICATE-----");
-        let roots = [other.trim_end(), &damaged, &authority.root_pem()].concat();
-        let chain = [chain.trim_end(), &damaged].concat();
-        assert!(is_trusted(&roots, &chain, &key), "{content:?}");
-
-        // On lines of its own, the same damage is an error.
-        assert!(read(&(authority.root_pem() + &damaged), &chain, &key).is_err(), "{content:?}");
+    for (first, refused) in [
+        (&root, read(&(root.clone() + &damaged), &chain, &key)),
+        (&chain, read(&root, &(chain.clone() + &damaged), &key)),
+    ] {
+        let expected = format!("the block at line {} is damaged", first.lines().count() + 1);
+        assert!(refused.is_err_and(|error| error.to_string().contains(&expected)));
     }
 }
 
 #[test]
-fn an_authority_in_a_comment_is_not_trusted() {
-    let authority = Authority::new();
-    let (chain, key) = authority.pem(1, 4000);
+fn every_part_of_a_joined_file_is_read() {
+    let root = Authority::new();
+    let middle = root.intermediate(50);
+    let (own, key) = middle.pem(1, 4000);
     let other = Authority::new().root_pem();
+    assert!(!is_trusted(&root.root_pem(), &own, &key));
 
     for between in [
-        "\n# ",
-        "\n  ",
-        "\n——",
-        "\n-----",
-        "\r-----",
-        "\n# ------",
-        "\n----- OLD ----- ",
-        "\n# \u{feff}",
-        "\n\u{feff}-----",
-        "\n# -----END CERTIFICATE-----",
-        "\n----------END CERTIFICATE-----",
-        "\n# -----BEGIN CERTIFICATE----- AAAA -----END CERTIFICATE-----",
-        "-",
-        "-----",
-        " # -----",
-        " # -----END CERTIFICATE-----",
+        "",
+        " ",
+        "\u{feff}",
+        "\r\n\u{feff}",
+        "\n",
+        "\r",
+        " # the old one\n",
+        "\n# ------ für den Betrieb ------\n",
+        "\n\nOur root (2031)\n===============\n",
+        "\n---\n 1 s:CN = *.example\n   i:CN = shop\n",
+        "\nBag Attributes: <No Attributes>\nsubject=/CN=shop\n",
+        "\nCertificate:\n  Signature Algorithm: a\n    ..0/*.\n<EMPTY>\n  Signature Algorithm: a\n  30:45\n",
     ] {
-        let roots = [other.trim_end(), &authority.root_pem()].join(between);
-        assert!(!is_trusted(&roots, &chain, &key), "{between:?}");
+        let roots = [other.trim_end(), &root.root_pem()].join(between);
+        let all = [own.trim_end(), middle.root_pem().trim_end(), &key].join(between);
+        assert!(is_trusted(&roots, &all, &all), "{between:?}");
     }
 }
 
 #[test]
-fn a_disabled_part_hides_no_part_after_it() {
+fn a_file_counts_however_its_lines_and_letters_were_saved() {
     let authority = Authority::new();
-    let (old_chain, old_key) = authority.pem(1, 4000);
     let (chain, key) = authority.pem(1, 4000);
+    let files = [Authority::new().root_pem() + &authority.root_pem(), chain, key];
+    let is_read = |save: &dyn Fn(&String) -> Vec<u8>| {
+        let [roots, chain, key] = files.each_ref().map(save);
+        Tls::from_pem(&roots, &chain, &key).is_ok_and(|tls| tls.expires().is_some())
+    };
+
+    for end in ["\r\n", "\r", "\r\r\n", "\n\n", " \n", "\n\t", "\n\u{a0} ", " ", ""] {
+        assert!(is_read(&|text| text.replace('\n', end).into_bytes()), "{end:?}");
+    }
+    for order in [u16::to_le_bytes, u16::to_be_bytes] {
+        assert!(is_read(&|text| format!("\u{feff}{text}")
+            .encode_utf16()
+            .flat_map(order)
+            .collect()));
+    }
+    assert!(is_read(&|text| [b"# f\xfcr alle\n", text.as_bytes()].concat()));
+}
+
+#[test]
+fn a_block_behind_a_line_comment_does_not_count_and_hides_no_other() {
+    let authority = Authority::new();
+    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
     let other = Authority::new().root_pem();
+    let (old_chain, old_key) = Authority::new().pem(1, 4000);
 
-    for between in ["", "\n", "\n# ------\n"] {
-        let replace = |old: &str, new: &str| format!("-----{}{between}{new}", old.trim_end());
-        let roots = replace(&other, &authority.root_pem());
-        assert!(is_trusted(&roots, &replace(&old_chain, &chain), &key), "{between:?}");
-        assert!(is_trusted(&roots, &chain, &replace(&old_key, &key)), "{between:?}");
+    for mark in ["#", "# ", "  # ------", "//", "; ", "# \u{feff}"] {
+        let first_line = |block: &str| format!("{mark}{block}");
+        let all_lines = |block: &str| block.split_inclusive('\n').map(first_line).collect();
+
+        for disable in [&first_line as &dyn Fn(&str) -> String, &all_lines] {
+            assert!(!is_trusted(&(other.clone() + &disable(&root)), &chain, &key), "{mark:?}");
+            let roots = disable(&other) + &root;
+            let (chain, key) = (disable(&old_chain) + &chain, disable(&old_key) + &key);
+            assert!(is_trusted(&roots, &chain, &key), "{mark:?}");
+        }
     }
 }
 
 #[test]
-fn a_first_part_on_one_line_hides_no_part_that_was_joined_to_it() {
+fn any_other_mark_around_a_block_is_refused_with_its_line() {
     let authority = Authority::new();
-    let (chain, key) = authority.pem(1, 4000);
-    let roots = Authority::new().root_pem().replace('\n', " ") + &authority.root_pem();
-    assert!(is_trusted(&roots, &chain, &key));
+    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
+    let other = Authority::new().root_pem();
+    let line = format!("line {} ", other.lines().count() + 1);
+
+    let brackets = [
+        ("/*", "*/"),
+        ("/* old", "end */"),
+        ("old /*", "end */"),
+        ("<!--", "-->"),
+        ("<#", "#>"),
+        ("(*", "*)"),
+        ("{-", "-}"),
+        ("--[[", "]]"),
+        ("\"\"\"", "\"\"\""),
+        ("=begin", "=end"),
+        ("#if 0", "#endif"),
+        (": <<'END'", "END"),
+    ];
+    let on_own_lines = brackets.map(|(open, close)| format!("{open}\n{root}{close}\n"));
+    let on_its_lines = brackets.map(|(open, close)| format!("{open} {} {close}", root.trim_end()));
+    let before_begin = ["-", "-----", "——", "-- ", "% ", "REM ", "старый ", " ", "\t"];
+
+    let all = on_own_lines.into_iter().chain(on_its_lines);
+    for disabled in all.chain(before_begin.map(|mark| format!("{mark}{root}"))) {
+        let error =
+            read(&(other.clone() + &disabled), &chain, &key).expect_err(&disabled).to_string();
+        assert!(
+            error.contains(&line) && error.contains("Delete that block"),
+            "{disabled}: {error}"
+        );
+    }
+}
+
+#[test]
+fn a_second_key_and_a_block_of_an_unknown_kind_are_refused() {
+    let authority = Authority::new();
+    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
+
+    let two_keys = read(&root, &chain, &(key.clone() + &authority.pem(1, 4000).1));
+    assert!(two_keys.is_err_and(|error| error.to_string().contains("several private keys")));
+    let unknown = read(&(root.clone() + &root.replace("CERT", "TRUSTED CERT")), &chain, &key);
+    assert!(unknown.is_err_and(|error| error.to_string().contains("convert it")));
 }
 
 /// What reading these files logs. As with tracing's feature `log`, each new span is a line too.
-fn warnings([authority, chain, key]: &[String; 3]) -> Vec<String> {
+pub(crate) fn warnings([authority, chain, key]: &[String; 3]) -> Vec<String> {
     // With only one subscriber, a test without any could disable a warning for all threads.
     let _second = Dispatch::new(NoSubscriber::new());
 
@@ -177,9 +204,11 @@ fn healthy_files_cause_no_warning_and_each_warning_names_its_file() {
     assert_eq!(warnings(&healthy), Vec::<String>::new());
 
     let disabled = format!("# {}", authority.root_pem());
-    let revocations = "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
+    let list = authority.list(&[], 4000);
+    let request = authority.root_pem().replace("CERTIFICATE", "CERTIFICATE REQUEST");
     for (position, name, addition) in [
-        (0, "file of the authority", revocations),
+        (1, "file of the certificate", &list),
+        (1, "file of the certificate", &request),
         (0, "file of the authority", &disabled),
         (1, "file of the certificate", &disabled),
         (2, "file of the private key", &disabled),

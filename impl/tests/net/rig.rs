@@ -10,7 +10,10 @@ use quorate::tcp::{
 };
 use quorate::transport::{Inbox, Packet, Transport};
 use quorate_spec::{Body, EntryId, Envelope, Index, Instant, Message, NodeId, Term};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
+    IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+};
 
 use crate::patience::PATIENCE;
 pub(crate) use crate::patience::{eventually, eventually_async, soon};
@@ -141,7 +144,8 @@ pub(crate) fn packet(from: NodeId, to: NodeId, number: u64) -> Packet {
     Packet { envelope, records: Vec::new(), state: None }
 }
 
-/// A certificate authority for nodes.
+/// A certificate authority for nodes. All roots have the same name, and a certificate has its node's id as its serial
+/// number.
 pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
@@ -151,6 +155,35 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().expect("the system has random numbers");
         Authority(CertifiedIssuer::self_signed(params, key).expect("the certificate can be signed"))
+    }
+
+    /// An authority whose certificate this one has signed, with this serial number.
+    pub(crate) fn intermediate(&self, serial: u64) -> Authority {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, "intermediate");
+        params.serial_number = Some(serial.into());
+        let key = KeyPair::generate().expect("the system has random numbers");
+        Authority(CertifiedIssuer::signed_by(params, key, &self.0).expect("it can be signed"))
+    }
+
+    /// A revocation list with these serial numbers, which expires in this year.
+    pub(crate) fn list(&self, serials: &[u64], until: i32) -> String {
+        let entry = |serial: &u64| RevokedCertParams {
+            serial_number: (*serial).into(),
+            revocation_time: date_time_ymd(2000, 1, 1),
+            reason_code: Some(rcgen::RevocationReason::KeyCompromise),
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: date_time_ymd(2000, 1, 1),
+            next_update: date_time_ymd(until, 1, 1),
+            crl_number: 1_u64.into(),
+            issuing_distribution_point: None,
+            revoked_certs: serials.iter().map(entry).collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        list.signed_by(&self.0).and_then(|it| it.pem()).expect("the list can be signed")
     }
 
     /// The node's certificate, together with this authority as the one that the node trusts.
@@ -173,7 +206,7 @@ impl Authority {
         self.changed_pem(id, |params| params.not_after = date_time_ymd(until, 1, 1))
     }
 
-    fn changed_pem(
+    pub(crate) fn changed_pem(
         &self,
         id: u64,
         change: impl FnOnce(&mut CertificateParams),
@@ -182,6 +215,7 @@ impl Authority {
         let mut params = CertificateParams::new(vec![name]).expect("the name is a DNS name");
         params.not_before = date_time_ymd(2000, 1, 1);
         params.not_after = date_time_ymd(4000, 1, 1);
+        params.serial_number = Some(id.into());
         change(&mut params);
         let key = KeyPair::generate().expect("the system has random numbers");
         let certificate = params.signed_by(&key, &self.0).expect("the certificate can be signed");

@@ -84,7 +84,7 @@ impl Backup {
 impl Restore {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Restore { file, overwrite, target } = self;
-        let unreadable = |error| format!("{}: {error}", file.display());
+        let unreadable = |error| format!("{}: {error}", crate::secrets::shown(&file));
         let mut backup = open(&file).map_err(unreadable)?;
         check(&mut backup).map_err(unreadable)?;
 

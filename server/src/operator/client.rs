@@ -93,7 +93,7 @@ impl AdminClient {
         let cluster = ClusterId::new(target.cluster.as_deref().unwrap_or("quorate"))?;
         let (id, host) = match target.admin.split_once('=') {
             Some((id, host)) => {
-                let wrong = |_| format!("--admin {id}=…: {id} is no node's number");
+                let wrong = |_| "--admin: write HOST:PORT, or ID=HOST:PORT with the node's number";
                 (Some(NodeId(id.trim().parse().map_err(wrong)?)), host)
             }
             None => (None, target.admin.as_str()),

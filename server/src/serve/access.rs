@@ -4,18 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use clap::Args;
-use quorate::tcp::tls::separate_pem;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ServerConfig, crypto};
-use tracing::{info, warn, warn_span};
+use tracing::{info, warn};
 
 use super::certificate;
 use super::password_file::PasswordSource;
 use super::passwords::Passwords;
 use crate::CommandError;
-use crate::secrets::read_pem;
 
 /// Who may connect as a Redis client.
 #[derive(Args, Clone, Default, Debug)]
@@ -123,7 +120,7 @@ impl AccessFiles {
 
 /// A wrong date is no error: the cluster needs this node, and some clients verify no certificate.
 fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
-    let certificates = read_chain(chain)?;
+    let certificates = certificate::read_chain(chain)?;
 
     let own = certificates[0].clone();
     let expires = certificate::expiry(&certificates);
@@ -131,7 +128,7 @@ fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
         warn!("clients would refuse the --clients-certificate {}: {why}", chain.display());
     }
 
-    let private = read_key(key)?;
+    let private = certificate::read_key(key)?;
 
     #[allow(deprecated, reason = "docs/internals/dependencies.md says why TLS stays with ring")]
     let builder = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
@@ -140,52 +137,4 @@ fn read_tls(chain: &Path, key: &Path) -> Result<ClientTls, CommandError> {
         format!("cannot use {} with {}: {error}", chain.display(), key.display())
     })?;
     Ok(ClientTls { acceptor: Arc::new(config).into(), own, expires })
-}
-
-/// Returns at least one certificate.
-fn read_chain(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let text = read_separated("--clients-certificate", file)?;
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
-
-    let chain = chain.map_err(|_| damaged(file))?;
-    if chain.is_empty() {
-        return Err(format!("{} holds no certificate in the PEM format", file.display()));
-    }
-
-    for (number, certificate) in (1..).zip(&chain) {
-        // No error, because some clients ignore a certificate that they do not need.
-        if webpki::anchor_from_trusted_cert(certificate).is_err() {
-            warn!(
-                "certificate {number} in {} is damaged or unsupported: copy it again, or replace it",
-                file.display()
-            );
-        }
-    }
-    Ok(chain)
-}
-
-fn read_key(file: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    let text = read_separated("--clients-key", file)?;
-
-    PrivateKeyDer::from_pem_slice(&text).map_err(|error| match error {
-        pem::Error::NoItemsFound => {
-            format!("{} holds no unencrypted private key in the PEM format", file.display())
-        }
-        // The older form of an encrypted key has headers, which are no base64.
-        pem::Error::Base64Decode(_) => {
-            format!("{} is damaged or encrypted: give a whole, unencrypted key", file.display())
-        }
-        _ => damaged(file),
-    })
-}
-
-/// A PEM file as rustls needs it. A warning about a skipped part names the file.
-fn read_separated(flag: &str, file: &Path) -> Result<Vec<u8>, String> {
-    let text = read_pem(flag, file)?;
-    Ok(warn_span!("reading", file = %file.display()).in_scope(|| separate_pem(&text)))
-}
-
-/// The parser's own errors quote the file, which may hold a private key.
-fn damaged(file: &Path) -> String {
-    format!("{} is damaged or truncated: copy it again, with its line ends", file.display())
 }

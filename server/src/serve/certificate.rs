@@ -1,12 +1,35 @@
-//! Reads when a certificate is valid: the one for clients, or one of the authority.
+//! Reads the certificate and the key for clients, and the dates of certificates.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
-use tracing::warn;
+use quorate::tcp::{Security, TlsError, pem};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tracing::{warn, warn_span};
 use webpki::{EndEntityCert, Error, KeyUsage};
+
+use crate::secrets::read_secret;
+
+/// Returns at least one certificate.
+pub(super) fn read_chain(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    read_pem("--clients-certificate", file, pem::certificate_chain)
+}
+
+pub(super) fn read_key(file: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    read_pem("--clients-key", file, pem::private_key)
+}
+
+/// Adds the file's name to errors and warnings.
+fn read_pem<T>(
+    flag: &str,
+    file: &Path,
+    parse: fn(&[u8]) -> Result<T, TlsError>,
+) -> Result<T, String> {
+    let bytes = read_secret(flag, file)?;
+    let parsed = warn_span!("reading", file = %file.display()).in_scope(|| parse(&bytes));
+    parsed.map_err(|error| format!("{flag} {}: {error}", file.display()))
+}
 
 /// When the first of the authority's certificates expires, as a Unix time. Clones share it.
 #[derive(Clone, Default)]
@@ -15,8 +38,10 @@ pub(crate) struct AuthorityExpiry(Arc<Mutex<Option<u64>>>);
 impl AuthorityExpiry {
     /// Takes the dates from the authority's file. Nodes trust an authority whatever its dates, so a wrong one
     /// stops no node.
-    pub(crate) fn read(&self, pem: &[u8]) {
-        let all: Vec<_> = CertificateDer::pem_slice_iter(pem).flatten().collect();
+    pub(crate) fn read(&self, security: &Security) {
+        let Security::Tls(tls) = security else { return };
+
+        let all = tls.authorities();
         for (number, certificate) in (1..).zip(&all) {
             if let Some(why) = wrong_date(certificate) {
                 warn!(

@@ -6,7 +6,6 @@ use super::options::ServeOptions;
 
 /// A lower `--max-memory` probably lacks its unit.
 const LEAST_MEMORY: u64 = 1 << 20;
-const SECONDS_A_DAY: u64 = 24 * 60 * 60;
 
 impl ServeOptions {
     /// One warning for each such setting. The process may use `allowed_memory` bytes.
@@ -28,13 +27,6 @@ impl ServeOptions {
         }
         if self.advertise_sentinel.is_some() && self.sentinel.is_none() {
             doubts.push("--advertise-sentinel has no effect without --sentinel".to_owned());
-        }
-
-        if let Some(period) = self.scrub_period.filter(|period| period.has_capital_m) {
-            let days = period.time.as_secs() / SECONDS_A_DAY;
-            doubts.push(format!(
-                "--scrub-period is {days} days, because the unit `M` means months: write `min` or `months`"
-            ));
         }
 
         match self.max_memory {

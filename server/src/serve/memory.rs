@@ -7,6 +7,8 @@ use std::process::Command;
 
 use rustix::process::{Resource, getrlimit};
 
+use crate::secrets::BadValue;
+
 const GIB: u64 = 1 << 30;
 
 /// The default of `--max-memory`. A snapshot or a backup may keep a second version of the data, and the
@@ -78,7 +80,7 @@ fn of_group(line: &str, root: &Path) -> Option<u64> {
 
 /// Reads a size such as `512MiB`, `1.5GB`, `512Mi` or `1000000`. The units of Redis's `maxmemory` mean what they
 /// mean there: `k`, `m` and `g` count in thousands, and `kb`, `mb` and `gb` in 1,024.
-pub(super) fn size(text: &str) -> Result<u64, String> {
+pub(super) fn size(text: &str) -> Result<u64, BadValue> {
     let lower = text.trim().to_ascii_lowercase();
     let unit_start = lower.find(|it: char| !it.is_ascii_digit() && it != '.');
     let (number, unit) = lower.split_at(unit_start.unwrap_or(lower.len()));
@@ -86,7 +88,7 @@ pub(super) fn size(text: &str) -> Result<u64, String> {
     match bytes_per(unit.trim()).and_then(|factor| multiply(number, factor)) {
         Some(0) => Ok(u64::MAX),
         Some(bytes) => Ok(bytes),
-        None => Err(format!("`{text}` is no size: write for example 512MiB or 8GiB")),
+        None => Err(BadValue("write a size, for example 512MiB or 8GiB")),
     }
 }
 

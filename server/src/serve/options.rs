@@ -1,7 +1,7 @@
 //! The options of a node, and what they mean for the library.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -17,6 +17,7 @@ use super::exposure::TrustedNetworks;
 use super::tls_files::TlsFiles;
 use super::{memory, neighbours};
 use crate::CommandError;
+use crate::secrets::BadValue;
 use crate::store::SHORT_REPLIES;
 use crate::store::entry::LEVEL;
 use crate::store::keyspace_events::KeyspaceEvents;
@@ -88,7 +89,7 @@ pub(crate) struct ServeOptions {
     pub(crate) heartbeat: Option<Duration>,
     /// How often the node reads all its files to find damage, such as 30min or 7d. The default is 6h
     #[arg(long, value_name = "TIME", value_parser = period)]
-    pub(crate) scrub_period: Option<ScrubPeriod>,
+    pub(crate) scrub_period: Option<Duration>,
     /// The keyspace notifications that this node sends to its subscribers, in the letters of Redis:
     /// KEA for all, Ex for keys that expire
     #[arg(long, value_name = "LETTERS")]
@@ -101,14 +102,6 @@ pub(crate) struct ServeOptions {
     pub(crate) trust: TrustedNetworks,
 }
 
-/// The value of `--scrub-period`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ScrubPeriod {
-    pub(crate) time: Duration,
-    /// The unit `M` means months, and is easily taken for minutes.
-    pub(crate) has_capital_m: bool,
-}
-
 /// The id of a node and its address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MemberAddress {
@@ -117,12 +110,12 @@ pub(crate) struct MemberAddress {
 }
 
 impl FromStr for MemberAddress {
-    type Err = String;
+    type Err = BadValue;
 
-    fn from_str(text: &str) -> Result<MemberAddress, String> {
-        let wrong = || format!("`{text}` is not ID=HOST:PORT, for example 1=10.0.0.1:7000");
-        let (id, host) = text.split_once('=').ok_or_else(wrong)?;
-        let id = NodeId(id.trim().parse().map_err(|_| wrong())?);
+    fn from_str(text: &str) -> Result<MemberAddress, BadValue> {
+        let wrong = BadValue("write each node as ID=HOST:PORT, for example 1=10.0.0.1:7000");
+        let (id, host) = text.split_once('=').ok_or(wrong)?;
+        let id = NodeId(id.trim().parse().map_err(|_| wrong)?);
         Ok(MemberAddress { id, address: address(host)? })
     }
 }
@@ -141,11 +134,10 @@ impl<T: FromStr> FromStr for CommaList<T> {
 }
 
 /// Checks that the text is `HOST:PORT`, and drops spaces around it.
-pub(crate) fn address(text: &str) -> Result<String, String> {
+pub(crate) fn address(text: &str) -> Result<String, BadValue> {
     let text = text.trim();
-    if let Some((scheme, rest)) = text.split_once("://") {
-        let rest = rest.trim_end_matches('/');
-        return Err(format!("an address has no `{scheme}://`: write {rest}"));
+    if text.contains("://") {
+        return Err(BadValue("an address is no URL: write HOST:PORT"));
     }
 
     let is_named = text
@@ -153,33 +145,34 @@ pub(crate) fn address(text: &str) -> Result<String, String> {
         .is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
     match is_named || text.parse::<SocketAddr>().is_ok() {
         true => Ok(text.to_owned()),
-        false => Err(format!("`{text}` is not HOST:PORT, for example 10.0.0.1:7000")),
+        false => Err(BadValue("write HOST:PORT, for example 10.0.0.1:7000")),
     }
 }
 
 fn is_host(text: &str) -> bool {
-    !text.is_empty() && !text.contains(|it: char| it.is_whitespace() || "/=,@".contains(it))
+    let is_name = !text.contains(|it: char| it.is_whitespace() || "/=,@:".contains(it));
+    !text.is_empty() && is_name || text.parse::<Ipv6Addr>().is_ok()
 }
 
-fn clients(text: &str) -> Result<NonZeroUsize, String> {
-    let wrong = |_| format!("`{text}` is no whole number above zero: write for example 10000");
-    text.trim().parse().map_err(wrong)
+fn clients(text: &str) -> Result<NonZeroUsize, BadValue> {
+    text.trim().parse().map_err(|_| BadValue("write a whole number above zero, for example 10000"))
 }
 
 /// Reads a time such as `500ms` or `3s`.
-fn duration(text: &str) -> Result<Duration, String> {
+fn duration(text: &str) -> Result<Duration, BadValue> {
     let range = Duration::from_millis(10)..=Duration::from_secs(60);
     let time = humantime::parse_duration(text.trim()).ok().filter(|time| range.contains(time));
-    time.ok_or_else(|| {
-        format!("`{text}` is no time from 10ms to 60s: write for example 500ms or 3s")
-    })
+    time.ok_or(BadValue("write a time from 10ms to 60s, for example 500ms or 3s"))
 }
 
 /// Reads a time such as `6h`. Zero is refused, because it could mean both always and never.
-fn period(text: &str) -> Result<ScrubPeriod, String> {
+fn period(text: &str) -> Result<Duration, BadValue> {
+    if text.contains('M') {
+        return Err(BadValue("the unit `M` could mean minutes or months: write `min` or `months`"));
+    }
+
     let time = humantime::parse_duration(text.trim()).ok().filter(|time| !time.is_zero());
-    let wrong = || format!("`{text}` is no time above zero: write for example 30min or 6h");
-    Ok(ScrubPeriod { time: time.ok_or_else(wrong)?, has_capital_m: text.contains('M') })
+    time.ok_or(BadValue("write a time above zero, for example 30min or 6h"))
 }
 
 /// The end of the log that stays in memory. It holds about 100,000 writes of short keys.
@@ -227,7 +220,7 @@ impl ServeOptions {
             node = node.verify(&self.data);
         }
         if let Some(period) = self.scrub_period {
-            node = node.scrub_period(period.time);
+            node = node.scrub_period(period);
         }
         if self.keeps_nodes_local() {
             let has_password = self.access.password.is_set();

@@ -1,20 +1,18 @@
 //! The files with the authority, the certificate and the key of a node or an operator.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quorate::tcp::tls::separate_pem;
-use quorate::tcp::{Security, Tls, TlsError};
-use tracing::info;
-use tracing::subscriber::{NoSubscriber, with_default};
+use quorate::tcp::{Security, Tls};
+use tracing::{info, warn};
 
 use crate::CommandError;
-use crate::secrets::read_pem;
+use crate::secrets::read_secret;
 
 /// The certificate files, in the PEM format. Without them, connections are not encrypted.
 #[derive(Args, Clone, Default, Debug)]
 pub(crate) struct TlsFiles {
-    /// The certificate of the authority that signed all certificates
+    /// The certificate of the authority that signed all certificates, and its revocation list if it has one
     #[arg(long, requires_all = ["certificate", "key"], value_name = "FILE")]
     pub(crate) authority: Option<PathBuf>,
     /// The certificate of this node or operator
@@ -27,49 +25,57 @@ pub(crate) struct TlsFiles {
 
 impl TlsFiles {
     pub(crate) fn security(&self) -> Result<Security, CommandError> {
-        let Some([authority, chain, key]) = self.read()? else { return Ok(Security::Open) };
-        Tls::from_pem(&authority, &chain, &key).map(Security::Tls).map_err(|it| self.explain(&it))
-    }
+        let Some([authority, chain, key]) = self.paths() else { return Ok(Security::Open) };
 
-    /// Gives a running node what the files contain now, and logs their names.
-    pub(crate) fn reload(&self, used: &Tls) -> Result<(), CommandError> {
-        let Some([authority, chain, key]) = self.read()? else { return Ok(()) };
-        used.reload(&authority, &chain, &key).map_err(|it| self.explain(&it))?;
-
-        info!("reloaded the certificates. {}", self.names());
-        Ok(())
-    }
-
-    /// The file of the authority, if there is one.
-    pub(crate) fn authority(&self) -> Option<Vec<u8>> {
-        // The first reading, for `Tls`, has logged this file's warnings.
-        with_default(NoSubscriber::new(), || {
-            let pem = read_pem("--authority", self.authority.as_ref()?).ok()?;
-            Some(separate_pem(&pem))
+        let tls = Tls::from_pem(
+            &read_secret("--authority", authority)?,
+            &read_secret("--certificate", chain)?,
+            &read_secret("--key", key)?,
+        );
+        tls.map(Security::Tls).map_err(|error| {
+            let [authority, chain, key] = [authority, chain, key].map(Path::display);
+            format!("{error}. The authority, certificate and key are {authority}, {chain}, {key}")
+                .into()
         })
     }
 
-    fn read(&self) -> Result<Option<[Vec<u8>; 3]>, String> {
-        let TlsFiles { authority: Some(authority), certificate: Some(certificate), key: Some(key) } =
-            self
-        else {
-            return Ok(None);
-        };
+    /// Gives a running node what the files contain now, and logs the outcome. The authority counts even if the
+    /// node's own files are unusable, so that nothing delays a revocation.
+    pub(crate) fn reload(&self, used: &Tls) {
+        let Some([authority, chain, key]) = self.paths() else { return };
 
-        let authority = read_pem("--authority", authority)?;
-        let chain = read_pem("--certificate", certificate)?;
-        Ok(Some([authority, chain, read_pem("--key", key)?]))
+        match reload_authority(used, authority) {
+            Ok(()) => info!("reloaded the authority from {}", authority.display()),
+            Err(error) => {
+                warn!(%error, "cannot reload the authority, so the node still trusts the old one")
+            }
+        }
+        match reload_certificate(used, chain, key) {
+            Ok(()) => {
+                info!(
+                    "reloaded the node's certificate from {} and {}",
+                    chain.display(),
+                    key.display()
+                );
+            }
+            Err(error) => {
+                warn!(%error, "cannot reload the node's certificate, so the old one stays")
+            }
+        }
     }
 
-    /// Adds the names of the files, which the library does not know.
-    fn explain(&self, error: &TlsError) -> CommandError {
-        format!("{error}. {}", self.names()).into()
+    fn paths(&self) -> Option<[&Path; 3]> {
+        Some([self.authority.as_deref()?, self.certificate.as_deref()?, self.key.as_deref()?])
     }
+}
 
-    /// A sentence that names the three files.
-    fn names(&self) -> String {
-        let files = [&self.authority, &self.certificate, &self.key].into_iter().flatten();
-        let names: Vec<_> = files.map(|file| file.to_string_lossy()).collect();
-        format!("The authority, certificate and key are {}", names.join(", "))
-    }
+fn reload_authority(used: &Tls, file: &Path) -> Result<(), String> {
+    let reloaded = used.reload_authority(&read_secret("--authority", file)?);
+    reloaded.map_err(|error| format!("{}: {error}", file.display()))
+}
+
+fn reload_certificate(used: &Tls, chain: &Path, key: &Path) -> Result<(), String> {
+    let (chain_pem, key_pem) = (read_secret("--certificate", chain)?, read_secret("--key", key)?);
+    let reloaded = used.reload_certificate(&chain_pem, &key_pem);
+    reloaded.map_err(|error| format!("{} and {}: {error}", chain.display(), key.display()))
 }

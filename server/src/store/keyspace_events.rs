@@ -14,6 +14,7 @@ use super::outbox::{ChannelMessage, OutboxItem};
 use super::properties::any_read;
 use super::replay::ScriptBatch;
 use super::strings::StringWrite;
+use crate::secrets::BadValue;
 
 /// Each letter has one bit. Some stand for kinds of keys that this server does not have.
 const LETTERS: &str = "g$lshzxetdnKE";
@@ -80,9 +81,9 @@ impl KeyspaceEvents {
 }
 
 impl FromStr for KeyspaceEvents {
-    type Err = String;
+    type Err = BadValue;
 
-    fn from_str(text: &str) -> Result<KeyspaceEvents, String> {
+    fn from_str(text: &str) -> Result<KeyspaceEvents, BadValue> {
         let mut events = KeyspaceEvents::default();
         for letter in text.trim().chars() {
             events.0 |= bits_of(letter)?;
@@ -91,18 +92,20 @@ impl FromStr for KeyspaceEvents {
         let has_channel = events.has('K') || events.has('E');
         let has_class = "g$hxn".chars().any(|class| events.has(class));
         if events.is_on() && !(has_channel && has_class) {
-            return Err("this sends nothing: write K or E with a class, such as KEA or Ex".into());
+            return Err(BadValue(
+                "this sends nothing: write K or E with a class, such as KEA or Ex",
+            ));
         }
         Ok(events)
     }
 }
 
-fn bits_of(letter: char) -> Result<u16, String> {
+fn bits_of(letter: char) -> Result<u16, BadValue> {
     match (letter, LETTERS.find(letter)) {
         ('A', _) => Ok(ALL),
         (_, Some(bit)) => Ok(1 << bit),
-        ('m', _) => Err("there are no events for missed keys: remove `m`".to_owned()),
-        _ => Err(format!("{letter:?} is no class of events: write for example KEA or Ex")),
+        ('m', _) => Err(BadValue("there are no events for missed keys: remove `m`")),
+        _ => Err(BadValue("a letter is no class of events: write for example KEA or Ex")),
     }
 }
 

@@ -329,12 +329,10 @@ fn clients_get_the_whole_chain_of_files_that_were_joined_without_line_ends()
     cluster.add_arguments(1, &["--clients-certificate", text(&file), "--clients-key", text(&file)]);
     cluster.start_all();
     assert_eq!(over_tls(cluster.port(1), root.der(), b"")?, "+OK\r\n");
-    assert!(!cluster.log(1).contains("skipping a damaged part"));
 
     std::fs::write(&file, joined + &root.pem()[..100])?;
     cluster.signal(1, "HUP");
-    eventually("the node reloads", || cluster.log(1).find("reloaded the certificate for clients"));
+    eventually("the node refuses the file", || cluster.log(1).find("is damaged or truncated"));
     assert_eq!(over_tls(cluster.port(1), root.der(), b"")?, "+OK\r\n");
-    assert!(cluster.log(1).contains("skipping a damaged part"));
     Ok(())
 }

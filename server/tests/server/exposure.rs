@@ -148,18 +148,22 @@ fn the_refusal_names_a_misspelt_or_empty_variable_without_its_value() {
     let Some(cluster) = plan() else { return };
     let folder = cluster.folder.path();
 
-    for (variable, verdict) in [
-        ("QUORATE_PASWORD=s3cret", "QUORATE_PASWORD sets nothing"),
-        ("QUORAT_PASSWORD=s3cret", "QUORAT_PASSWORD sets nothing"),
-        ("QUORATE_password=s3cret", "QUORATE_password sets nothing"),
-        ("REDIS_PASSWORD=s3cret", "REDIS_PASSWORD sets nothing"),
-        ("QUORATE_TRUST_CLIENTS_NETWORK=true", "QUORATE_TRUST_CLIENTS_NETWORK sets nothing"),
-        ("QUORATE_PASSWORD=", "QUORATE_PASSWORD is empty"),
-        ("QUORATE_PASSWORD_FILE=", "QUORATE_PASSWORD_FILE is empty"),
+    for (variable, verdict, remedy) in [
+        ("QUORATE_PASWORD=s3cret", "QUORATE_PASWORD sets nothing", "to QUORATE_PASSWORD"),
+        ("QUORAT_PASSWORD=s3cret", "QUORAT_PASSWORD sets nothing", CLIENT_FLAG),
+        ("QUORATE_password=s3cret", "QUORATE_password sets nothing", "to QUORATE_PASSWORD"),
+        ("REDIS_PASSWORD=s3cret", "REDIS_PASSWORD sets nothing", CLIENT_FLAG),
+        (
+            "QUORATE_TRUST_CLIENTS_NETWORK=true",
+            "QUORATE_TRUST_CLIENTS_NETWORK sets nothing",
+            "to QUORATE_TRUST_CLIENT_NETWORK",
+        ),
+        ("QUORATE_PASSWORD=", "QUORATE_PASSWORD is empty", CLIENT_FLAG),
+        ("QUORATE_PASSWORD_FILE=", "QUORATE_PASSWORD_FILE is empty", CLIENT_FLAG),
     ] {
         let error = try_start(folder, &format!("--clients=outer:1 {variable}")).unwrap_err();
         let refusal = error.lines().last().unwrap();
-        assert!(refusal.contains(verdict) && refusal.contains(CLIENT_FLAG), "{error}");
+        assert!(refusal.contains(verdict) && refusal.contains(remedy), "{error}");
         assert!(!refusal.contains("QUORATE_MEMBERS"), "{error}");
     }
 }

@@ -12,6 +12,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned, crypto};
 
+use crate::access::certify_until;
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually, has, has_openssl_3, text};
 use crate::load::Load;
@@ -74,33 +75,21 @@ fn leaked_keys_of_an_operator_and_a_node_can_do_nothing_after_the_steps_of_the_m
     let load = Load::start(1, VOTERS.map(|id| cluster.port(id)).to_vec());
     eventually("the load writes", || through_stolen.insist("EXISTS w0:1").find(":1"));
 
-    // The reloads refuse only new connections.
+    // No node restarts. The stolen node is still a member, so only its certificate keeps it out.
     change_the_authority(&cluster, &installed, &new);
+    open.iter().for_each(assert_closes);
     assert_refuses(&cluster, &old);
-    set(&mut through_stolen, "reloaded");
-    for answers in &open {
-        answers.try_iter().for_each(drop);
-        // The first answer may have been on its way.
-        assert_eq!(answers.iter().take(2).count(), 2);
-    }
-
     for id in VOTERS {
-        new.operate(&cluster, id, &["may-stop", &id.to_string()]);
-        cluster.stop(id);
-        set(&mut Client::new(cluster.port(id % 3 + 1)), &format!("during-{id}"));
-        cluster.start(id);
         new.wait_until_ready(&cluster, id);
+        set(&mut Client::new(cluster.port(id)), &format!("during-{id}"));
     }
     let acknowledged = load.stop()[0].len();
 
-    // The stolen node is still a member, so only its certificate keeps it out.
+    eventually("the stolen node is cut off", || {
+        through_stolen.call("GET before").find("reaches no majority")
+    });
     let reply = through_stolen.call("SET after 1");
     assert!(reply.contains("reaches no majority"), "{reply}");
-    assert_refuses(&cluster, &old);
-    for answers in &open {
-        answers.try_iter().for_each(drop);
-        assert!(answers.recv().is_err(), "the operator's connection is still open");
-    }
 
     new.operate(&cluster, 1, &["members", "remove", &STOLEN.to_string()]);
     let keys: Vec<String> = (0..acknowledged).map(|number| format!("w0:{number}")).collect();
@@ -108,9 +97,89 @@ fn leaked_keys_of_an_operator_and_a_node_can_do_nothing_after_the_steps_of_the_m
         let mut client = Client::new(cluster.port(id));
         let found = client.insist(&format!("EXISTS before {}", keys.join(" ")));
         assert_eq!(found, format!(":{}\r\n", 1 + acknowledged));
-        assert_eq!(client.insist("EXISTS reloaded during-1 during-2 during-3"), ":4\r\n");
+        assert_eq!(client.insist("EXISTS during-1 during-2 during-3"), ":3\r\n");
         assert_eq!(client.insist("EXISTS after"), ":0\r\n");
     }
+}
+
+#[test]
+fn a_revoked_operator_and_node_are_cut_off_at_a_reload_that_fails_in_part() {
+    if !has_openssl_3() {
+        return;
+    }
+    let mut cluster = Cluster::plan_founding(CLUSTER, &VOTERS);
+    let keys = KeyFolder::issue(&cluster, "keys");
+    let stolen = KeyFolder(cluster.folder.path().to_owned());
+    for file in keys.files("operator").into_iter().chain(keys.files("node-4")) {
+        fs::copy(&file, stolen.0.join(file.file_name().unwrap())).unwrap();
+    }
+    let [chain, key] = certify_until(&cluster, "localhost", 2100);
+    cluster.add_arguments(1, &["--clients-certificate", &chain, "--clients-key", &key]);
+    start_with_stolen_node(&mut cluster, &keys, &stolen);
+
+    let mut through_stolen = Client::new(cluster.port(STOLEN));
+    set(&mut through_stolen, "before");
+    let revoked = stolen.connect(&cluster, 1, "operator").unwrap().keep_asking();
+    let trusted = keys.connect(&cluster, 1, "node-1").unwrap().keep_asking();
+
+    // The second run appends a second list.
+    for holder in ["operator", "node-4"] {
+        keys.run("ca.conf", |command| command.replace("operator.pem", &format!("{holder}.pem")));
+    }
+    fs::remove_file(&key).unwrap();
+    fs::remove_file(keys.0.join("node-1.key")).unwrap();
+    for id in VOTERS {
+        let log = cluster.reload(id);
+        assert!(
+            log.contains("reloaded the authority") && !log.contains("revocation list"),
+            "{log}"
+        );
+        assert_eq!(log.matches("cannot reload").count(), if id == 1 { 2 } else { 0 }, "{log}");
+    }
+
+    assert_closes(&revoked);
+    assert!(stolen.connect(&cluster, 1, "operator").unwrap().ask("/status").is_err());
+    eventually("the stolen node learns why", || cluster.log(STOLEN).find("it is revoked"));
+    eventually("the stolen node is cut off", || {
+        through_stolen.call("GET before").find("reaches no majority")
+    });
+
+    trusted.try_iter().for_each(drop);
+    assert_eq!(trusted.iter().take(2).count(), 2, "a trusted connection has closed");
+    set(&mut Client::new(cluster.port(2)), "after");
+}
+
+#[test]
+fn the_text_that_openssl_writes_around_blocks_is_accepted() {
+    if !has_openssl_3() {
+        return;
+    }
+    let mut cluster = Cluster::plan_founding(CLUSTER, &[1]);
+    let keys = KeyFolder::issue(&cluster, "keys");
+    keys.run("ca.conf", |command| command.replace("operator.pem", "node-2.pem"));
+    keys.start(&mut cluster, 1);
+
+    for script in [
+        "(openssl x509 -text -fingerprint -subject -dates; openssl crl -text -in authority.pem) < authority.pem > new
+         mv new authority.pem",
+        "openssl pkcs12 -export -in node-1.pem -inkey node-1.key -name one -passout pass: |
+         openssl pkcs12 -nodes -passin pass: > new; cp new node-1.pem; cp new node-1.key",
+        "openssl pkey -text -in node-1.key > new; mv new node-1.key",
+        "(openssl ecparam -name prime256v1; openssl ec -text -in node-1.key) > new; mv new node-1.key",
+    ] {
+        keys.shell(script);
+        let log = cluster.reload(1);
+        assert!(log.matches("reloaded").count() == 2 && !log.contains("PEM"), "{script}: {log}");
+    }
+    keys.operate(&cluster, 1, &["status"]);
+}
+
+/// Waits until the node has closed a connection of [`AdminConnection::keep_asking`].
+fn assert_closes(answers: &mpsc::Receiver<String>) {
+    eventually("the operator's connection closes", || {
+        answers.try_iter().for_each(drop);
+        (answers.try_recv() == Err(mpsc::TryRecvError::Disconnected)).then_some(())
+    });
 }
 
 fn log_in(cluster: &Cluster, id: u64, password: &str) -> Client {
@@ -145,7 +214,10 @@ fn change_the_authority(cluster: &Cluster, installed: &KeyFolder, new: &KeyFolde
         step(installed, new);
         for id in VOTERS {
             let log = cluster.reload(id);
-            assert!(log.contains("reloaded the certificates"), "{log}");
+            assert!(
+                log.contains("reloaded the authority") && !log.contains("cannot reload"),
+                "{log}"
+            );
         }
     }
 }
@@ -176,16 +248,25 @@ struct KeyFolder(PathBuf);
 impl KeyFolder {
     /// Runs the manual's commands in a new folder, for one more node.
     fn issue(cluster: &Cluster, name: &str) -> KeyFolder {
-        let folder = cluster.folder.path().join(name);
-        fs::create_dir(&folder).unwrap();
+        let keys = KeyFolder(cluster.folder.path().join(name));
+        fs::create_dir(&keys.0).unwrap();
 
+        keys.run("-nodes -days", |command| command.replace("node-3", "node-3 node-4"));
+        keys
+    }
+
+    /// Runs the manual's commands that have these words, after a change.
+    fn run(&self, words: &str, change: impl Fn(&str) -> String) {
         let examples = examples(include_str!("../../../docs/operate/tls-and-passwords.md"));
-        for example in examples.iter().filter(|it| it.command.contains("authority.key")) {
-            let script = example.command.replace("node-3", "node-3 node-4");
-            let output = Command::new("bash").args(["-ec", &script]).current_dir(&folder).output();
-            assert!(output.unwrap().status.success(), "{script}");
+        for example in examples.iter().filter(|it| it.command.contains(words)) {
+            self.shell(&change(&example.command));
         }
-        KeyFolder(folder)
+    }
+
+    fn shell(&self, script: &str) {
+        let output =
+            Command::new("bash").args(["-ec", script]).current_dir(&self.0).output().unwrap();
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
     fn authority(&self) -> PathBuf {

@@ -352,7 +352,7 @@ fn the_files_of_a_node_under_another_name_move_into_a_folder_node() {
 
 /// Release 14 has accepted such a `--data`, and has founded a second cluster there.
 #[test]
-fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
+fn a_cluster_that_began_one_level_too_deep_is_refused_and_its_keys_can_be_merged() {
     let mut cluster = filled("nested", &ALL);
     let outer = ALL.map(|id| cluster.directory(id).join("node"));
     let beside = ALL.map(|id| cluster.directory(id).join("second"));
@@ -367,32 +367,24 @@ fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
         assert!(!cluster.log(id).contains(TOO_DEEP), "a new directory is no mistake");
         fs::rename(beside[at].join("node"), outer[at].join("node")).unwrap();
         cluster.set_argument(id, "--data", text(&outer[at]));
+        cluster.start(id);
+        assert!(!cluster.ends(id));
+
+        let remedies =
+            ["Keep both", "move", "new folder outside", "give that new folder", "Use --data"];
+        assert_advises(&logged(&cluster, id, TOO_DEEP), &remedies);
+        fs::rename(outer[at].join("node"), beside[at].join("node")).unwrap();
+        use_new_directory(&mut cluster, id);
     }
     cluster.start_all();
     assert!(has_key(&cluster, 1, "meanwhile") && !has_key(&cluster, 1, "0"));
 
     let backup = cluster.folder.path().join("meanwhile.backup");
     cluster.operate(1, &["backup", text(&backup)]);
-    for (at, id) in ALL.into_iter().enumerate() {
-        let warning = logged(&cluster, id, TOO_DEEP);
-        assert_advises(
-            &warning,
-            &[
-                "Keep both",
-                "Stop the clients",
-                "back up",
-                "stop each node",
-                "move",
-                "Use --data",
-                "back them up into another file",
-                "restore --overwrite",
-                "replaces",
-            ],
-        );
-
+    for id in ALL {
         cluster.kill(id);
-        fs::rename(outer[at].join("node"), beside[at].join("node")).unwrap();
-        use_advised_data(&mut cluster, id, &warning);
+        let message = logged(&cluster, id, TOO_DEEP);
+        use_advised_data(&mut cluster, id, &message);
     }
 
     cluster.start_all();
@@ -402,7 +394,7 @@ fn a_cluster_that_began_one_level_too_deep_starts_with_a_warning() {
 }
 
 #[test]
-fn a_folder_inside_the_files_of_a_node_starts_with_a_warning() {
+fn a_folder_inside_the_files_of_a_node_is_refused() {
     let mut cluster = filled("inside", &[1]);
     let data = cluster.directory(1);
     let node = data.join("node");
@@ -416,22 +408,16 @@ fn a_folder_inside_the_files_of_a_node_starts_with_a_warning() {
 
     for inner in ["log", "log/new/folder"] {
         cluster.set_argument(1, "--data", text(&node.join(inner)));
-        cluster.start_all();
-        assert!(!has_key(&cluster, 1, "0"));
-        cluster.stop(1);
+        let before = listing(&data);
+        let message = refusal(&mut cluster);
+        assert_advises(&message, &["too deep", "Use --data"]);
+        assert_eq!(listing(&data), before, "{inner}");
 
-        let log = cluster.log(1);
-        let warning = log.lines().rfind(|line| line.contains("may be too deep")).expect(&log);
-        assert_advises(warning, &["Keep both", "back up", "stop each node", "move", "Use --data"]);
-
-        let aside = data.join(inner.replace('/', "-"));
-        fs::rename(node.join(inner).join("node"), aside).unwrap();
-        use_advised_data(&mut cluster, 1, warning);
+        use_advised_data(&mut cluster, 1, &message);
         cluster.start(1);
         has_all_keys(&cluster, 1);
         cluster.stop(1);
     }
-    assert_eq!(cluster.log(1).matches("may be too deep").count(), 2);
 }
 
 #[test]

@@ -40,7 +40,7 @@ impl TrustingNode {
     fn trust(&self, content: impl AsRef<[u8]>) -> String {
         fs::write(self.cluster.folder.path().join("authority.pem"), content).unwrap();
         let log = self.cluster.reload(1);
-        assert!(log.contains("reloaded the certificates"), "{log}");
+        assert!(log.contains("reloaded the authority"), "{log}");
         log
     }
 
@@ -66,11 +66,11 @@ impl TrustingNode {
 fn a_disabled_authority_admits_no_operator_and_gets_one_warning() {
     let node = TrustingNode::start();
 
-    for between in ["\n-----", "\r\n  # ------", "\n# -----END CERTIFICATE-----", "\n# "] {
+    for between in ["\n//", "\r\n  # ------", "\n# -----END CERTIFICATE-----", "\n# "] {
         let log = node.trust(node.bundle(between));
         node.assert_refuses_the_operator();
 
-        assert_eq!(log.matches("text before -----BEGIN").count(), 1, "{between:?}: {log}");
+        assert_eq!(log.matches("is commented out").count(), 1, "{between:?}: {log}");
         assert!(log.contains("file of the authority"), "{log}");
     }
 }
@@ -92,18 +92,21 @@ fn an_authority_counts_without_a_warning_however_it_was_saved() {
 }
 
 #[test]
-fn a_mark_outside_ascii_and_a_revocation_list_disable_nothing_and_get_a_warning() {
-    let node = TrustingNode::start();
+fn an_authority_between_other_marks_refuses_the_file_at_a_reload_and_at_a_start() {
+    let mut node = TrustingNode::start();
 
-    for (between, warning) in [
-        ("\n——", "outside ASCII"),
-        ("\nстарый ", "outside ASCII"),
-        ("\n-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n", "revocation list"),
-    ] {
-        let log = node.trust(node.bundle(between));
-        node.assert_admits_the_operator();
-        assert_eq!(log.matches(warning).count(), 1, "{between:?}: {log}");
+    for (open, close) in [("\n/*\n", "*/"), ("\n<!--\n", "-->"), ("\n——", ""), ("\nстарый ", "")]
+    {
+        let authority = node.cluster.folder.path().join("authority.pem");
+        fs::write(authority, node.bundle(open) + close).unwrap();
+        let log = node.cluster.reload(1);
+        assert!(log.contains("cannot reload the authority") && log.contains("has a mark"), "{log}");
+        node.assert_refuses_the_operator();
     }
+
+    node.cluster.stop(1);
+    let error = crate::damage::refusal(&mut node.cluster);
+    assert!(error.contains("has a mark") && error.contains("authority.pem"), "{error}");
 }
 
 #[test]
@@ -118,7 +121,7 @@ fn a_command_with_the_wrong_authority_names_that_flag() {
 }
 
 #[test]
-fn a_chain_whose_later_certificate_has_lost_a_line_gets_a_warning() {
+fn a_chain_whose_later_certificate_has_lost_a_line_is_refused() {
     let mut cluster = Cluster::plan_founding("chains", &[1]);
     let [authority, own_key] = certify_until(&cluster, "node-1.chains.quorate", 2100);
     let [for_clients, key] = certify_until(&cluster, "localhost", 2100);
@@ -134,17 +137,14 @@ fn a_chain_whose_later_certificate_has_lost_a_line_gets_a_warning() {
 
     let intact = fs::read_to_string(other).unwrap();
     let damaged = intact.replace(intact.lines().nth(3).unwrap(), "");
-    for (file, name) in [(&own, "file of the certificate"), (&for_clients, &for_clients)] {
+    for file in [&own, &for_clients] {
         let first = fs::read_to_string(file).unwrap();
 
         fs::write(file, [&first[..], &intact, &damaged].concat()).unwrap();
         let log = cluster.reload(1);
         let warnings: Vec<_> = log.lines().filter(|line| line.contains("damaged")).collect();
         assert_eq!(warnings.len(), 1, "{log}");
-        assert!(warnings[0].contains("certificate 3") && warnings[0].contains(name), "{log}");
-
-        // Earlier releases accept this chain, and peers that use rustls do too.
-        assert_eq!(log.matches("reloaded the certificate").count(), 2, "{log}");
+        assert!(warnings[0].contains("cannot reload") && warnings[0].contains(file), "{log}");
 
         fs::write(file, first + &intact).unwrap();
         let log = cluster.reload(1);
@@ -209,8 +209,9 @@ fn a_reload_names_only_the_files_that_now_count() {
     assert_eq!(reloaded(), [&password, &first, &own, &own_key]);
 
     fs::write(&own_key, "").unwrap();
-    assert_eq!(reloaded(), [&password]);
+    assert_eq!(reloaded(), [&password, &first]);
 
     fs::write(&password, "").unwrap();
+    fs::write(&first, "").unwrap();
     assert_eq!(reloaded(), Vec::<&String>::new());
 }

@@ -39,11 +39,11 @@ impl SecretFiles {
 
     fn malformed(&self) -> [String; 6] {
         [
-            self.key.replace('\n', " "),
+            format!("/* {} */", self.key),
             self.key.replace('\n', "\\n"),
-            self.key.replacen('\n', "", 1),
+            self.key.replacen('\n', "!", 1),
             self.key[..150].to_owned(),
-            self.certificate.clone() + &self.key.replace('\n', ""),
+            self.certificate.clone() + &self.key[20..],
             PASSWORD.to_owned(),
         ]
     }
@@ -144,7 +144,7 @@ fn a_reload_quotes_no_malformed_file() {
     eventually("the node runs", || files.cluster.log(1).find("the node runs"));
 
     let count = |words: &str| files.cluster.log(1).matches(words).count();
-    let reloads = || count("reloaded the certificates") + count("cannot reload the certificates");
+    let reloads = || count("Changed settings need a restart");
     let reload = |flag: &str, content: &str| {
         let before = reloads();
         files.write(flag, content);
@@ -181,32 +181,127 @@ fn pem_text_is_not_repeated_from_a_flag_a_variable_or_the_settings_file() {
 }
 
 #[test]
-fn the_password_of_a_redis_url_is_not_repeated() {
+fn no_flag_variable_or_key_repeats_the_password_of_a_url() {
     let files = SecretFiles::new();
-    let url = format!("rediss://:{PASSWORD}@127.0.0.1:0");
+    let help = Command::new(QUORATE).args(["serve", "--help"]).output().unwrap().stdout;
+    let help = String::from_utf8(help).unwrap();
+    let flags = help.lines().filter_map(|line| line.trim().strip_prefix("--")?.split_once(" <"));
+    let flags: Vec<&str> = flags.map(|(flag, _)| flag).collect();
+    assert!(flags.contains(&"data") && flags.contains(&"cluster"), "{help}");
 
-    for flag in ["admin", "clients"] {
-        let error = files.error_of(files.serve().arg(format!("--{flag}")).arg(&url));
-        assert!(error.contains("write HOST:PORT"), "{error}");
-        files.error_of(files.serve().env(variable(flag), &url));
+    for front in ["rediss://:", "valkey://:", "http://user:", "1=http://user:", "default:"] {
+        let url = format!("{front}{PASSWORD}@127.0.0.1:0");
+        for flag in &flags {
+            files.error_of(files.serve().arg(format!("--{flag}")).arg(&url));
+            files.error_of(files.serve().env(variable(flag), &url));
+
+            files.write("settings", &format!("{flag} = {url:?}"));
+            files.error_of(files.serve().env_remove(variable(flag)).arg("--config=settings"));
+        }
+    }
+
+    let error = files.error_of(files.serve().arg(format!("--clients=redis://:{PASSWORD}@host:1")));
+    assert!(error.contains("--clients") && error.contains("write HOST:PORT"), "{error}");
+}
+
+#[test]
+fn no_command_repeats_a_misplaced_password() {
+    let files = SecretFiles::new();
+    let url = format!("valkey://:{PASSWORD}@127.0.0.1:0");
+    let mistakes = [
+        PASSWORD.to_owned(),
+        format!("-- {PASSWORD}"),
+        format!("--{PASSWORD}"),
+        format!("-a{PASSWORD}"),
+        format!("--password {PASSWORD}"),
+        format!("--requirepass={PASSWORD}"),
+        format!("--json={PASSWORD}"),
+        format!("--log {PASSWORD}"),
+        format!("--log-format {PASSWORD}"),
+        format!("--timeout {PASSWORD}"),
+        format!("--config {PASSWORD}"),
+        format!("--cluster {PASSWORD}"),
+        format!("--admin {PASSWORD}"),
+        format!("--admin {url}"),
+        url,
+    ];
+
+    for command in [
+        "",
+        "help",
+        "serve",
+        "dev --port 65000",
+        "status",
+        "members",
+        "members add",
+        "members remove 1",
+        "transfer",
+        "may-stop",
+        "snapshot",
+        "backup file",
+        "restore",
+        "recover file",
+        "forget",
+        "readmit",
+    ] {
+        for mistake in &mistakes {
+            let mut quorate = Command::new(QUORATE);
+            quorate.args(command.split_whitespace()).args(mistake.split(' '));
+            let admin = format!("127.0.0.1:{}", files.cluster.admin_port(1));
+            files.error_of(quorate.env("QUORATE_ADMIN", admin).current_dir(&files.cluster.folder));
+        }
     }
 }
 
 #[test]
-fn a_missing_file_is_named_unless_its_name_may_be_the_secret() {
+fn a_wrong_argument_is_named_by_its_position_and_by_the_flag_that_it_resembles() {
     let files = SecretFiles::new();
-    let in_folder = files.cluster.folder.path().join("absent/file");
+
+    let error = files.error_of(files.serve().args(["--id", "1", "1"]));
+    assert!(error.contains("argument number 4"), "{error}");
+    let error = files.error_of(files.serve().args(["--max-memroy", "1GiB"]));
+    assert!(error.contains("number 2") && error.contains("`--max-memory`"), "{error}");
+    let error = files.error_of(files.serve().arg("\u{2013}join"));
+    assert!(error.contains("U+2013"), "{error}");
+    let error = files.error_of(files.serve().arg("--log-format=xml"));
+    assert!(error.contains("--log-format") && error.contains("text, json"), "{error}");
+}
+
+#[test]
+fn a_settings_file_does_not_repeat_a_password_as_a_key_or_a_value() {
+    let files = SecretFiles::new();
+    for line in [
+        PASSWORD.to_owned(),
+        format!("requirepass {PASSWORD}"),
+        format!("requirepass = {PASSWORD:?}"),
+        format!("max-memory = {PASSWORD:?}"),
+        format!("[{PASSWORD:?}]"),
+        format!("{PASSWORD}\n{PASSWORD}"),
+    ] {
+        files.write("settings", &format!("verify = true\n{line}"));
+        let error = files.error_of(files.serve().arg("--config=settings"));
+        assert!(error.contains("settings, line "), "{error}");
+    }
+}
+
+#[test]
+fn a_missing_file_is_named_only_as_far_as_its_path_exists() {
+    let files = SecretFiles::new();
+    let folder = text(files.cluster.folder.path());
 
     for flag in PEM_FLAGS.iter().chain(&["password-file", "config"]) {
-        for secret in [PASSWORD, &files.base64(), &format!("/{PASSWORD}")] {
-            let error = files.error_of(files.serve().env(variable(flag), secret));
+        for name in [PASSWORD, &files.base64(), &format!("/{PASSWORD}"), &format!("{PASSWORD}.abc")]
+        {
+            let error = files.error_of(files.serve().env(variable(flag), name));
             assert!(error.contains("not its content"), "{flag}: {error}");
             assert!(error.contains("hidden, because it may be a secret"), "{flag}: {error}");
         }
-        for name in ["absent.pem", "absent.toml", "./absent", text(&in_folder)] {
-            let error = files.error_of(files.serve().env(variable(flag), name));
-            assert!(error.contains(name) && !error.contains("hidden"), "{flag}: {error}");
-        }
+
+        let error =
+            files.error_of(files.serve().env(variable(flag), format!("{folder}/{PASSWORD}")));
+        assert!(error.contains(&format!("{folder}/<hidden>: No such file")), "{flag}: {error}");
+        let error = files.error_of(files.serve().env(variable(flag), folder));
+        assert!(error.contains(&format!("{folder}: Is a directory")), "{flag}: {error}");
     }
 }
 

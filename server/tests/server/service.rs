@@ -22,7 +22,7 @@ fn a_flag_overrides_a_variable_and_that_overrides_the_file() {
     let settings = "\u{feff}id = 9\r\nmax_memory = 1_000\r\nlog-format = 'json'\r\njoin = false\r\nelection-timeout = '3s'\r\n";
     std::fs::write(&file, settings).expect("the folder is writable");
     for (variables, expected) in
-        [("", 1_000.0), ("QUORATE_MAX_MEMORY=2k QUORATE_ID=8 QUORATE_PASWORD=a", 2_000.0)]
+        [("", 1_000.0), ("QUORATE_MAX_MEMORY=2k QUORATE_ID=8 QUORATE_VERSION=a", 2_000.0)]
     {
         cluster.set_shell(1, &format!("export QUORATE_CONFIG={} {variables}", text(&file)));
         cluster.start_all();
@@ -38,7 +38,7 @@ fn a_flag_overrides_a_variable_and_that_overrides_the_file() {
     assert!(lines.iter().any(|line| line["message"] == "the node runs" && line["node"] == 1));
     let is_warned = |name| lines.iter().any(|line| line["variable"] == name);
     assert!(
-        is_warned("QUORATE_PASWORD") && !is_warned("QUORATE_ID") && !is_warned("QUORATE_CONFIG")
+        is_warned("QUORATE_VERSION") && !is_warned("QUORATE_ID") && !is_warned("QUORATE_CONFIG")
     );
     assert_eq!(lines[lines.len() - 1]["level"], "ERROR");
 }
@@ -47,19 +47,32 @@ fn a_flag_overrides_a_variable_and_that_overrides_the_file() {
 fn a_wrong_setting_is_named_with_its_line_and_exits_with_2() {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
     for (settings, variable, expected) in [
-        ("id = 1\n\nmax-memroy = 1", "", "q.toml, line 3: unknown key `max-memroy`"),
-        ("id = 1\nclients = 'nowhere'", "", "q.toml, line 2: invalid value 'nowhere'"),
+        ("id = 1\n\nmax-memroy = 1", "", "q.toml, line 3: unknown key. Did you mean `max-memory`?"),
+        (
+            "id = 1\nclients = 'nowhere'",
+            "",
+            "q.toml, line 2: invalid value for `clients`: write HOST:PORT",
+        ),
         ("id = [1, 2]", "", "line 1: `id` takes one value"),
         ("\njoin = 'perhaps'", "", "line 2: `join` must be true or false"),
         ("\npassword = s3cret", "", "q.toml, line 2: "),
         ("password = 's3cret'", "", "password-file"),
         ("max-memory = 1\nmax_memory = 2", "", "line 2: `max-memory` is set twice"),
-        ("", "1000", "QUORATE_HEARTBEAT: invalid value '1000'"),
+        ("", "1000", "QUORATE_HEARTBEAT: invalid value for `heartbeat`: write a time"),
         ("id = 1", "", "--data"),
         ("id = 1\ndata = 'd'\nmembers = { 1 = '127.0.0.1:0' }", "900ms", "at most half"),
         ("id = 2\ndata = 'd'\nmembers = { 1 = '127.0.0.1:0' }", "", "2 is not in --members"),
         ("id = 1\ndata = 'd'\nmembers = '1=127.0.0.1:0,1=127.0.0.2:0'", "", "1 is listed twice"),
-        ("id = 1\ndata = 'd'\nmembers = '1=127.0.0.1:0'\ncluster = 'Shop'", "", "Shop"),
+        ("id = 1\ndata = 'd'\nmembers = '1=127.0.0.1:0'\ncluster = 'Shop'", "", "letters a-z"),
+        (
+            "id = 1\nscrub-period = '30M'",
+            "",
+            "line 2: invalid value for `scrub-period`: the unit `M`",
+        ),
+        ("```toml\nid = 1\n```", "", "line 1: delete this fence"),
+        ("id = 1\nport = 6380", "", "line 2: `port` is only for `quorate dev`"),
+        ("\nid =\u{a0}1", "", "a no-break space, U+00A0"),
+        ("cluster = \u{201c}shop\u{201d}", "", "a curly quote, U+201C"),
     ] {
         std::fs::write(folder.path().join("q.toml"), settings).expect("the folder is writable");
         let mut command = Command::new(QUORATE);
@@ -237,29 +250,4 @@ fn dev_ignores_the_port_that_kubernetes_sets_for_a_service() {
     let output = dev.current_dir(&folder).output().expect("the program runs");
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(error.contains("the port is too high"), "{error}");
-}
-
-#[test]
-fn a_file_of_release_3_starts_a_node_with_warnings_and_serves_its_operator() {
-    let mut cluster = Cluster::plan_founding("older", &[1]);
-    let (folder, port, admin) =
-        (cluster.folder.path().to_owned(), cluster.port(1), cluster.admin_port(1));
-    let settings = format!(
-        "clients = '127.0.0.1:{port}'\nport = {port}\nid = 'NUMBER'\nadmin = '127.0.0.1:{admin}'"
-    );
-    std::fs::write(folder.join("q.toml"), settings).expect("the folder is writable");
-    cluster.add_arguments(1, &["--config", "q.toml"]);
-    cluster.set_argument(1, "--data", "~/data");
-    cluster.set_shell(1, &format!("cd {}; export HOME=/dev/null", text(&folder)));
-    cluster.start_all();
-    eventually("the operator gets the status", || {
-        let mut status = Command::new(QUORATE);
-        let output = status.args(["status", "--config", "q.toml"]).current_dir(&folder).output();
-        output.expect("the program runs").status.success().then_some(())
-    });
-    cluster.stop(1);
-    assert!(folder.join("~/data/node").exists());
-    for warning in ["q.toml, line 2: `port` is only for", "~/data: this user has no home"] {
-        assert!(cluster.log(1).lines().any(|it| it.contains("WARN") && it.contains(warning)));
-    }
 }

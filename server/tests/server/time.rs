@@ -116,11 +116,11 @@ fn a_time_to_live_begins_when_its_command_runs_and_goes_on_without_a_leader() {
     assert_eq!(client.insist("GET short"), "$-1\r\n");
 }
 
-/// `QUORATE_KEYS=500000` tries more keys.
+/// `QUORATE_TEST_KEYS=500000` tries more keys.
 #[test]
 fn many_keys_that_end_at_once_are_removed_in_slices() {
     let count =
-        std::env::var("QUORATE_KEYS").map_or(40_000, |it| it.parse().expect("it is a number"));
+        std::env::var("QUORATE_TEST_KEYS").map_or(40_000, |it| it.parse().expect("it is a number"));
     let cluster = Cluster::found("many", &[1]);
     let mut client = Client::new(cluster.port(1));
     // One transaction, so that all keys have the same end, however slow the machine is.
