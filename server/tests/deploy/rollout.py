@@ -103,6 +103,20 @@ def a_full_stop_turns_tls_on() -> None:
     assert all("listening with TLS" in Path(f"{name}.log").read_text() for name in kubelet.pods)
 
 
+def the_authority_changes_in_three_steps() -> None:
+    run("quorate-certify next")
+    old, new = "shop-4f1c09/authority", "next/authority"
+    for step, trusted in enumerate([[old, new], [new, old], [new]]):
+        Path("authority.pem").write_text("".join(Path(f"{it}.pem").read_text() for it in trusted))
+        run(
+            "kubectl create secret generic quorate-authority --dry-run=client --output yaml"
+            f" --from-file authority.pem --from-file {trusted[0]}.key | kubectl replace --filename -"
+        )
+        wait_for_healthy(3)
+        set_image(f"authority-{step}")
+        assert roll_out(timeout=120) == (0, ["quorate-0", "quorate-1", "quorate-2"])
+
+
 def a_wrong_setting_of_may_stop_evicts_nothing() -> None:
     wait_for_healthy(3)
     set_image("unasked")
@@ -206,6 +220,7 @@ def a_cluster_without_a_majority_returns(crashing: list[str]) -> None:
 start_control_plane()
 the_last_release_upgrades_pod_by_pod(*sys.argv[1:])
 a_full_stop_turns_tls_on()
+the_authority_changes_in_three_steps()
 a_wrong_setting_of_may_stop_evicts_nothing()
 a_sick_pod_keeps_the_ready_ones()
 an_up_to_date_successor_stays()
