@@ -1,4 +1,4 @@
-//! Three nodes keep serving on disks of 128 MiB, while 16 MiB of data are overwritten all the time.
+//! Nodes keep serving on small disks while their data is overwritten all the time, and warn only if space lacks.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -16,14 +16,19 @@ const DISKS: &str = "QUORATE_TEST_DISKS";
 const SLOTS: usize = 512;
 const LENGTH: usize = 32 << 10;
 
-/// Keeps the last commands, and counts its batches.
-#[derive(Default)]
-struct Ring(Vec<Arc<[u8]>>, Arc<AtomicU64>);
+/// Keeps so many of the last commands, and counts its batches.
+struct Ring(Vec<Arc<[u8]>>, Arc<AtomicU64>, usize);
+
+impl Ring {
+    fn new(slots: usize) -> Ring {
+        Ring(Vec::new(), Arc::default(), slots)
+    }
+}
 
 impl StateMachine for Ring {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
         self.0.extend(commands.iter().map(|command| command.bytes.into()));
-        self.0.drain(..self.0.len().saturating_sub(SLOTS));
+        self.0.drain(..self.0.len().saturating_sub(self.2));
         self.1.fetch_add(1, Relaxed);
         vec![Vec::new(); commands.len()]
     }
@@ -57,7 +62,7 @@ async fn overwrites_its_data() {
     for id in ids {
         let directory = Path::new(&disks).join(id.to_string());
         let site = Site { peers: peers.clone(), begin: Begin::found(ids), ..site(&directory) };
-        nodes.push(Builder::new(id).open(site, Ring::default()).await.expect("the disk is empty"));
+        nodes.push(Builder::new(id).open(site, Ring::new(SLOTS)).await.expect("the disk is empty"));
         peers.set(id, nodes[nodes.len() - 1].network().listening().to_string());
     }
     let (mut clients, here) = (tokio::task::JoinSet::new(), tokio::task::LocalSet::new());
@@ -98,8 +103,63 @@ async fn overwrites_its_data() {
     println!("all writes are done");
 }
 
+/// Does nothing, unless the other test starts it. 38 MiB of data need 125 MiB, so less than a segment is spare.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletes_segments_on_a_disk_that_just_suffices() {
+    let Ok(disks) = std::env::var(DISKS) else { return };
+    let site = Site { begin: Begin::found([NodeId(1)]), ..site(&Path::new(&disks).join("1")) };
+    let slots = (38 << 20) / LENGTH;
+    let node =
+        Builder::new(NodeId(1)).open(site, Ring::new(slots)).await.expect("the disk is empty");
+    node.handle().wait_for_leader().await.expect("the node runs");
+
+    let mut clients = tokio::task::JoinSet::new();
+    for client in 0..32 {
+        let (handle, mut command) = (node.handle().clone(), noise(client, LENGTH));
+        clients.spawn(async move {
+            for count in 0..4 * slots / 32 {
+                command[..8].copy_from_slice(&count.to_le_bytes());
+                handle.propose(command.clone()).await.expect("the only voter leads");
+            }
+        });
+    }
+    let watch = eventually("all writes are done", || {
+        assert_eq!(metric(&node, "disk_lacking_bytes"), 0);
+        while let Some(client) = clients.try_join_next() {
+            client.expect("its writes succeed");
+        }
+        clients.is_empty().then_some(())
+    });
+    watch.await;
+    assert!(metric(&node, "snapshots_total") > 2);
+
+    // The disk is now too small by less than a segment.
+    node.handle().snapshot().await.expect("there is room");
+    eventually("another program takes its room", || {
+        std::fs::write(Path::new(&disks).join("1/ballast"), vec![1; 20 << 20]).ok()
+    })
+    .await;
+    eventually_async("the node notices", async || {
+        // Nothing else wakes an idle sole voter.
+        node.handle().status().await.expect("the node runs");
+        (metric(&node, "disk_lacking_bytes") > 0).then_some(())
+    })
+    .await;
+    println!("all writes are done");
+}
+
 #[test]
 fn disks_that_can_hold_the_data_keep_serving() {
+    run_on_disks("overwrites_its_data", 128);
+}
+
+#[test]
+fn only_a_disk_that_is_too_small_is_called_so() {
+    run_on_disks("deletes_segments_on_a_disk_that_just_suffices", 136);
+}
+
+/// Runs a test of this file with three disks of so many MiB.
+fn run_on_disks(test: &str, size: u64) {
     let unshare = || {
         let mut command = Program::new("unshare");
         command.args(["--map-root-user", "--mount"]);
@@ -111,11 +171,13 @@ fn disks_that_can_hold_the_data_keep_serving() {
         );
     }
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let mount = "for n in 1 2 3; do mkdir $n && mount -t tmpfs -o size=128m disk $n || exit; done; exec \"$@\"";
+    let mount = format!(
+        "for n in 1 2 3; do mkdir $n && mount -t tmpfs -o size={size}m disk $n || exit; done; exec \"$@\""
+    );
     let output = unshare()
-        .args(["sh", "-c", mount, "sh"])
+        .args(["sh", "-c", &mount, "sh"])
         .arg(std::env::current_exe().expect("the path of this program is known"))
-        .args(["--exact", "small_disk::overwrites_its_data", "--nocapture"])
+        .args(["--exact", &format!("small_disk::{test}"), "--nocapture"])
         .current_dir(folder.path())
         .env(DISKS, folder.path())
         .output()

@@ -101,7 +101,7 @@ impl<D: DiskFolder> LogEnd<D> {
         space.log.store(bytes, Relaxed);
         space.logged.store(bytes, Relaxed);
 
-        LogEnd {
+        let end = LogEnd {
             disk,
             places: Arc::new(places),
             file,
@@ -113,7 +113,9 @@ impl<D: DiskFolder> LogEnd<D> {
             ends: Arc::new(Mutex::new(ends)),
             space,
             is_abandoned: false,
-        }
+        };
+        end.count_unfilled();
+        end
     }
 
     /// Writes no more to this segment, if it is the last one.
@@ -243,6 +245,7 @@ impl<D: DiskFolder> LogEnd<D> {
             for (spare, _) in self.spares.drain(..) {
                 was_there(self.disk.remove(&spare))?;
             }
+            self.space.note(self.disk.usage());
         }
         Ok(())
     }
@@ -255,11 +258,19 @@ impl<D: DiskFolder> LogEnd<D> {
 
         let bytes = length as u64;
         self.space.log.fetch_add(bytes, Relaxed);
+        self.count_unfilled();
         let before = self.space.logged.fetch_add(bytes, Relaxed);
         let step = self.space.segment / CHECKS;
         if (before + bytes) / step > before / step {
             self.space.note(self.disk.usage());
         }
+    }
+
+    /// Counts the room that the log's files have taken for later entries.
+    fn count_unfilled(&self) {
+        let spares = self.spares.len() as u64 + u64::from(self.zeroed.is_some());
+        let rest = self.length.saturating_sub(self.place.offset.into());
+        self.space.unfilled.store(spares * self.space.segment + rest, Relaxed);
     }
 
     /// Lets a busy log go on in a file that does not grow. If that file fails, the log goes on in a growing one.
@@ -288,7 +299,6 @@ impl<D: DiskFolder> LogEnd<D> {
     pub(super) fn retire_first(&mut self) -> io::Result<bool> {
         let Some((segment, unused)) = self.places.drop_obsolete() else { return Ok(false) };
         let end = lock(&self.ends).remove(&segment).unwrap_or(0);
-        self.space.log.fetch_sub(end.into(), Relaxed);
 
         // A nearly full disk needs the room at once.
         let mut unused = unused.filter(|_| !self.space.is_tight() && !self.disk.is_nearly_full());
@@ -306,7 +316,11 @@ impl<D: DiskFolder> LogEnd<D> {
         if let Some(removed) = unused {
             self.disk.free(removed);
         }
+
+        // The segment counts as the log's until its room is free or spare. Otherwise that room would seem to lack.
+        self.count_unfilled();
         self.space.note(self.disk.usage());
+        self.space.log.fetch_sub(end.into(), Relaxed);
         Ok(true)
     }
 }

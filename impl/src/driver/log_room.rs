@@ -14,6 +14,7 @@ use tracing::warn;
 
 use super::Driver;
 use super::kept_log::LogBound;
+use super::shortage::Shortage;
 use super::upkeep::UpkeepEvent;
 use crate::machine::sessions::pieces::PIECE;
 use crate::runtime::host::NodeHost;
@@ -44,6 +45,7 @@ pub(super) struct LogRoom {
     /// A held follower answers its leader again from then on.
     next_answer: Instant,
     next_warning: Instant,
+    shortage: Shortage,
 }
 
 impl LogRoom {
@@ -56,6 +58,7 @@ impl LogRoom {
             left: u64::MAX,
             next_answer: Instant(0),
             next_warning: Instant(0),
+            shortage: Shortage::default(),
         }
     }
 
@@ -145,16 +148,31 @@ impl<H: NodeHost> Driver<H> {
 
     fn warn_of_small_disk(&mut self) {
         let Some(room) = &mut self.upkeep.room else { return };
-        let lacking = room.space.lacking(self.upkeep.chunks.bytes());
+        let measured = room.space.lacking(self.upkeep.chunks.bytes());
+        let now = self.observer.woken().unwrap_or_else(|| self.clock.now());
+        let lacking = room.shortage.confirm(measured, room.space.segment, now);
         self.observer.metrics.stored.disk_lacking_bytes.set(signed(lacking));
 
-        if lacking > 0 && self.clock.now() >= room.next_warning {
-            room.next_warning = self.clock.now().after(WARNING_PAUSE);
+        if lacking > 0 && now >= room.next_warning {
+            room.next_warning = now.after(WARNING_PAUSE);
             warn!(
                 lacking_bytes = lacking,
                 "the disk is too small for the data, so snapshots may fail and the node may stop: make room"
             );
         }
+
+        if room.shortage.takes_measurement(now) {
+            let measure = |files: &dyn StoredFiles| {
+                files.measure();
+                UpkeepEvent::Swept
+            };
+            self.in_background(measure, UpkeepEvent::Swept);
+        }
+    }
+
+    /// Whether a shortage waits for its confirmation. An idle sole voter has no other reason to wake up.
+    pub(super) fn doubts_room(&self) -> bool {
+        self.upkeep.room.as_ref().is_some_and(|room| room.shortage.is_in_doubt())
     }
 
     /// How many proposals the next write may have.

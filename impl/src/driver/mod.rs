@@ -25,6 +25,7 @@ pub(crate) mod removal;
 pub(crate) mod roll_call;
 pub(crate) mod scrub;
 mod send;
+mod shortage;
 pub(crate) mod snapshot_work;
 pub(crate) mod snapshots;
 mod stuck;
@@ -287,7 +288,7 @@ impl<H: NodeHost> Driver<H> {
 
         if self.may_lack_state() {
             soon()
-        } else if self.snapshots.is_busy() {
+        } else if self.snapshots.is_busy() || self.doubts_room() {
             of_protocol.min(soon())
         } else {
             of_protocol

@@ -44,6 +44,8 @@ pub(crate) struct Space {
     pub(crate) logged: AtomicU64,
     /// The segments that the log has now.
     pub(crate) log: AtomicU64,
+    /// The bytes of the log's files that hold no entries yet: spare segments, and the rest of the last one.
+    pub(crate) unfilled: AtomicU64,
     /// The bytes of as many segments as may be open.
     most_log: AtomicU64,
     /// Whether a snapshot has become obsolete, whose chunks may still be on the disk.
@@ -92,7 +94,8 @@ impl Space {
     pub(crate) fn lacking(&self, chunks: u64) -> u64 {
         let Some(DiskUsage { free, reserved }) = self.usage() else { return 0 };
         let least = 2 * self.state.load(Relaxed) + reserved + 2 * self.segment;
-        least.saturating_sub(free.saturating_add(self.log.load(Relaxed) + chunks))
+        let own = self.log.load(Relaxed) + self.unfilled.load(Relaxed) + chunks;
+        least.saturating_sub(free.saturating_add(own))
     }
 }
 
@@ -113,5 +116,14 @@ mod tests {
         };
         assert_eq!([lacking(128, 40, 0), lacking(128, 40, 50), lacking(128, 41, 0)], [0, 0, 2]);
         assert_eq!([lacking(20_288, 10_000, 0), lacking(20_287, 10_000, 0)], [0, 1]);
+    }
+
+    #[test]
+    fn a_spare_segment_is_room_that_the_node_has() {
+        let space = Space::new(16 << 20, Some(DiskUsage::new(82 * MIB, 136 * MIB, 16 << 20)));
+        space.state.store(38 * MIB, Relaxed);
+        assert_eq!(space.lacking(38 * MIB), 5 * MIB, "another program has 16 MiB");
+        space.unfilled.store(16 * MIB, Relaxed);
+        assert_eq!(space.lacking(38 * MIB), 0);
     }
 }
