@@ -101,7 +101,7 @@ impl Handle {
                 Err(ReadError::Stopped(_) | ReadError::Refused(Refusal::NotAVoter)) => {
                     return Err(Stopped);
                 }
-                Err(ReadError::Refused(_) | ReadError::Overloaded) => sleep(PAUSE).await,
+                Err(_) => sleep(PAUSE).await,
             }
         }
     }

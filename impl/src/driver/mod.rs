@@ -10,6 +10,7 @@ pub(crate) mod agreement;
 pub(crate) mod changes;
 mod clients;
 pub(crate) mod control;
+pub(crate) mod earlier_reads;
 pub(crate) mod errors;
 pub(crate) mod followers;
 mod kept_log;
@@ -45,6 +46,7 @@ use tracing::{error, info, warn};
 use crate::driver::agreement::PeerAgreement;
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
+use crate::driver::earlier_reads::EarlierReadsSearch;
 use crate::driver::errors::StopReason;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::old_copies::OldCopyWatch;
@@ -84,6 +86,7 @@ pub(crate) struct Driver<H> {
     pub(crate) changes: Changes,
     pub(crate) transfers: Transfers,
     pub(crate) reads: ReadRounds,
+    pub(crate) earlier_reads: EarlierReadsSearch,
     pub(crate) removal: RemovalWatch,
     pub(crate) old_copies: OldCopyWatch,
     pub(crate) agreement: PeerAgreement,
@@ -267,6 +270,7 @@ impl<H: NodeHost> Driver<H> {
     /// Does the work that any event may have made possible or due.
     fn after_event(&mut self) -> Result<(), StopReason> {
         self.start_reads()?;
+        self.bound_earlier_reads()?;
         self.poll_snapshots()?;
         self.hand_over_if_stuck()
     }

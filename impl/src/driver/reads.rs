@@ -10,6 +10,7 @@ use quorate_sync::Published;
 use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 
+use crate::driver::earlier_reads::EarlierReads;
 use crate::driver::errors::Stopped;
 use crate::runtime::clock::Clock;
 
@@ -25,8 +26,9 @@ pub enum ReadLevel {
     /// [`Params::with_lease`](quorate_spec::Params::with_lease). Without a lease, the read works
     /// like [`ReadLevel::ReadIndex`].
     Lease,
-    /// The read sees what this node has applied so far, without waiting. This state may be
-    /// arbitrarily old.
+    /// The read sees what this node has applied so far, without asking another node. This state may be
+    /// arbitrarily old, but is never older than one that the node has shown before. So after a restart, the
+    /// read waits until the node has caught up once, or fails with [`ReadError::Restarted`].
     Stale,
 }
 
@@ -42,6 +44,14 @@ pub enum ReadError {
     /// Too many reads are waiting on this node. The limit is `Limits::waiting_reads`.
     #[error("too many reads are waiting on this node: retry a little later")]
     Overloaded,
+    /// A [stale](ReadLevel::Stale) read could miss writes that this node has shown before its restart. The node
+    /// has reached no majority in the five election timeouts since.
+    #[error(
+        "this node has reached no majority since its restart, so it may lack writes that it has shown \
+         before. Start the other members, or ask another node. If they are lost for good, salvage this \
+         node's directory"
+    )]
+    Restarted,
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
@@ -75,6 +85,7 @@ pub(crate) struct ReadPath {
     most: usize,
     /// The last entry of a lost snapshot. Until the machine has applied it, its state may be partial.
     pub(crate) lost: Option<Index>,
+    pub(crate) earlier: watch::Receiver<EarlierReads>,
 }
 
 impl ReadPath {
@@ -87,7 +98,8 @@ impl ReadPath {
     ) -> (ReadPath, mpsc::Receiver<WaitingReader>) {
         let (readers, queue) = mpsc::channel(most.max(1));
         let room = Arc::new(Semaphore::new(most));
-        (ReadPath { clock, published, applied, readers, room, most, lost: None }, queue)
+        let (_, earlier) = watch::channel(EarlierReads::UpTo(Index::ZERO));
+        (ReadPath { clock, published, applied, readers, room, most, lost: None, earlier }, queue)
     }
 
     /// Waits until the state machine is as fresh as `level` demands. Returns an index that it has applied.
@@ -106,8 +118,25 @@ impl ReadPath {
                 if let Some(lost) = self.lost {
                     self.catch_up_to(lost).await?;
                 }
+                self.catch_up_to(self.shown_before().await?).await?;
                 Ok(self.published.last_applied())
             }
+        }
+    }
+
+    /// An index that covers all that this node has shown before its start.
+    async fn shown_before(&self) -> Result<Index, ReadError> {
+        let mut known = *self.earlier.borrow();
+        if known == EarlierReads::Awaited {
+            let _room = self.reserve_room()?;
+            let mut earlier = self.earlier.clone();
+            let settled = earlier.wait_for(|known| *known != EarlierReads::Awaited).await;
+            known = *settled.map_err(|_| Stopped)?;
+        }
+
+        match known {
+            EarlierReads::UpTo(index) => Ok(index),
+            EarlierReads::Awaited | EarlierReads::Unknown => Err(ReadError::Restarted),
         }
     }
 
@@ -176,6 +205,7 @@ pub(crate) struct ReadRounds {
     next: Token,
     queued: Vec<WaitingReader>,
     asked: BTreeMap<Token, Vec<WaitingReader>>,
+    first_index: Option<Index>,
 }
 
 impl ReadRounds {
@@ -183,7 +213,12 @@ impl ReadRounds {
     /// life of this node may still arrive and must not match a new read (rule R7). So `first` must
     /// differ in each life, and must not depend on the node's seed.
     pub(crate) fn new(first: u64) -> ReadRounds {
-        ReadRounds { next: Token(first), queued: Vec::new(), asked: BTreeMap::new() }
+        ReadRounds {
+            next: Token(first),
+            queued: Vec::new(),
+            asked: BTreeMap::new(),
+            first_index: None,
+        }
     }
 
     /// Adds reads to the next round.
@@ -199,17 +234,33 @@ impl ReadRounds {
         if self.queued.is_empty() || self.asked.len() >= UNDER_WAY {
             return None;
         }
+        Some(self.begin_round())
+    }
 
+    /// Starts a round only to learn an index. None if a round is running.
+    pub(crate) fn ask_without_clients(&mut self) -> Option<Token> {
+        self.asked.is_empty().then(|| self.begin_round())
+    }
+
+    fn begin_round(&mut self) -> Token {
         let token = self.next;
         self.next = Token(token.0.wrapping_add(1));
         self.asked.insert(token, std::mem::take(&mut self.queued));
-        Some(token)
+        token
+    }
+
+    /// The index of the first round that has succeeded since the node's start.
+    pub(crate) fn first_index(&self) -> Option<Index> {
+        self.first_index
     }
 
     /// Passes the node's answer on to every read of the round.
     pub(crate) fn answered(&mut self, ReadAnswer { token, outcome }: ReadAnswer) {
         let outcome = outcome.map_err(ReadError::Refused);
-        for reader in self.asked.remove(&token).unwrap_or_default() {
+        let Some(readers) = self.asked.remove(&token) else { return };
+
+        self.first_index = self.first_index.or(outcome.ok());
+        for reader in readers {
             // The client may have cancelled its read.
             let _ = reader.send(outcome);
         }

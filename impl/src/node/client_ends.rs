@@ -69,6 +69,7 @@ impl ClientEnds {
         stopped: watch::Receiver<Option<StopReason>>,
     ) -> Handle {
         self.reads.lost = driver.upkeep.lost();
+        self.reads.earlier = driver.earlier_reads.watch();
         let forwarder =
             letters.map(|letters| self.start_forwarder(driver, applier, transport, letters));
 

@@ -11,6 +11,7 @@ use super::client_ends::{ClientEnds, MachineEnds};
 use crate::driver::agreement::PeerAgreement;
 use crate::driver::changes::Changes;
 use crate::driver::control::Control;
+use crate::driver::earlier_reads::EarlierReadsSearch;
 use crate::driver::leadership_transfers::Transfers;
 use crate::driver::old_copies::OldCopyWatch;
 use crate::driver::outbox::PacketOutbox;
@@ -204,6 +205,7 @@ impl NodeParts {
             PacketOutbox::new(id, self.transport, limits.held_limit(), metrics.dropped.clone());
         // Tells this run of the node from its earlier ones.
         let run = host.unique();
+        let stored = delivery.is_durable().then(|| self.published.last_applied());
 
         Driver {
             inputs,
@@ -215,6 +217,7 @@ impl NodeParts {
             changes: Changes::default(),
             transfers: Transfers::default(),
             reads: ReadRounds::new(run),
+            earlier_reads: EarlierReadsSearch::new(&node, stored, &protocol.params, now),
             effects: Effects::default(),
             awaited_commit: None,
             logged_bytes: 0,

@@ -26,6 +26,7 @@ mod sessions;
 mod silent_voters;
 mod snapshots;
 mod solo;
+mod stale_reads;
 mod transfers;
 mod watched_storage;
 mod watching;

@@ -210,6 +210,7 @@ async fn a_read_fails_when_the_leaders_first_entry_is_overwritten() {
 async fn a_late_answer_from_before_a_restart_serves_no_new_read() {
     let mut solo = Solo::start(3, Limits::default(), Recorder::default());
     solo.say(PEER, 1, heartbeat(EntryId::ZERO), Vec::new()).await;
+    solo.next_to(PEER, Kind::AppendAccepted).await;
     let lost = solo.read(ReadLevel::ReadIndex);
     let first = asked_of(&mut solo, PEER).await;
     let Solo { node, disk, .. } = solo;
@@ -218,6 +219,8 @@ async fn a_late_answer_from_before_a_restart_serves_no_new_read() {
 
     let mut solo = Solo::start_on(disk, params(), Limits::default(), Recorder::default());
     solo.say(PEER, 1, heartbeat(EntryId::ZERO), Vec::new()).await;
+    let for_stale_reads = asked_of(&mut solo, PEER).await;
+    assert_ne!(for_stale_reads, first);
     let read = solo.read(ReadLevel::ReadIndex);
     let second = asked_of(&mut solo, PEER).await;
     // This answer is older than the current read, so it may miss a write that the read has to see.
