@@ -3,7 +3,8 @@
 //! ```text
 //!  "qrt-kv 1"   addresses   keys   crc32c of all before
 //!  "qrt-kv 3"   addresses   keys   the number of further keys (8)   parts   crc32c of all before
-//!  addresses    their length (4 bytes), and a map in postcard's format
+//!  addresses    their length (4 bytes), and a map in postcard's format. In a backup, the length also covers
+//!               its origin, which follows the map: see `admin/lineage.rs`. Every release skips these bytes
 //!  keys         their number (8), and for each: two lengths (4 each), its end (8), the key, the value
 //!  parts        for each: its length (4) and its bytes, as in `part.rs`. Then a length of 0
 //! ```
@@ -29,6 +30,13 @@ pub(crate) type SavedKey<T> = (T, T, Option<u64>);
 pub(crate) enum BackupItem {
     Key(SavedKey<Vec<u8>>),
     Part(Vec<u8>),
+}
+
+/// What a whole backup has beside its items.
+pub(crate) struct BackupFrame {
+    pub(crate) keys: u64,
+    pub(crate) addresses: Vec<u8>,
+    pub(crate) checksum: u32,
 }
 
 /// Writes a backup of so many keys, and of `further` ones, whose parts `parts` writes.
@@ -64,6 +72,14 @@ pub(crate) fn read(
     backup: impl Read,
     item: impl FnMut(BackupItem) -> io::Result<()>,
 ) -> io::Result<u64> {
+    read_with_frame(backup, item).map(|frame| frame.keys)
+}
+
+/// Like [`read`].
+pub(crate) fn read_with_frame(
+    backup: impl Read,
+    item: impl FnMut(BackupItem) -> io::Result<()>,
+) -> io::Result<BackupFrame> {
     match read_items(backup, item) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(damaged()),
         outcome => outcome,
@@ -73,14 +89,14 @@ pub(crate) fn read(
 fn read_items(
     backup: impl Read,
     mut item: impl FnMut(BackupItem) -> io::Result<()>,
-) -> io::Result<u64> {
+) -> io::Result<BackupFrame> {
     let mut content = Crc32cReader::new(io::BufReader::with_capacity(64 << 10, backup));
     let format = number(&mut content)?;
     if format != FORMAT && format != WITH_PARTS {
         return Err(invalid("this is no backup of `quorate backup`, or one of a newer version"));
     }
 
-    let _addresses = read_text(&mut content)?;
+    let addresses = read_text(&mut content)?;
     let mut count = read_keys(&mut content, |key| item(BackupItem::Key(key)))?;
 
     if format == WITH_PARTS {
@@ -96,7 +112,8 @@ fn read_items(
     let mut rest = content.into_inner();
     let stored_sum = u32::from_le_bytes(number(&mut rest)?);
     let is_whole = stored_sum == expected_sum && rest.read(&mut [0])? == 0;
-    if is_whole { Ok(count) } else { Err(damaged()) }
+    let frame = BackupFrame { keys: count, addresses, checksum: stored_sum };
+    if is_whole { Ok(frame) } else { Err(damaged()) }
 }
 
 fn damaged() -> io::Error {

@@ -45,13 +45,17 @@ struct SnapshotRest<'a> {
 }
 
 impl Data {
-    /// Writes a backup of all keys that have not ended. Their ends are times of day.
     pub(crate) fn write_backup(&self, out: impl Write) -> io::Result<()> {
+        self.write_backup_from(&[], out)
+    }
+
+    /// Writes a backup of all keys that have not ended. Their ends are times of day.
+    pub(crate) fn write_backup_from(&self, origin: &[u8], out: impl Write) -> io::Result<()> {
         let first = &self.databases[0];
         let mut strings = first.sorted();
         strings.retain(|record| first.is_visible(record) && record.fields().is_none());
 
-        let addresses = encode(&*self.nodes);
+        let addresses = [&encode(&*self.nodes), origin].concat();
         let keys = strings.iter().map(|it| saved(it, self.wall_end(it)));
         let further = (self.len() - strings.len()) as u64;
         let parts = |out: &mut dyn Write| self.write_further_keys(out);
