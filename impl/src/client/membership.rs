@@ -18,6 +18,7 @@ use super::preferred::PreferredLeaders;
 use crate::driver::control::Control;
 use crate::driver::reads::{ReadLevel, ReadPath};
 use crate::machine::level::ClusterLevel;
+use crate::machine::pending::Proposer;
 use crate::peers::AddressBook;
 use crate::peers::admission::AdmissionEvent;
 use crate::peers::book::Trial;
@@ -161,6 +162,7 @@ pub(super) struct WeakHandle {
     pub(super) vitals: VitalsWatch,
     pub(super) preferred: PreferredLeaders,
     control: mpsc::WeakSender<Control>,
+    pub(super) proposer: Proposer,
     reads: ReadPath,
     pub(super) view: watch::Receiver<ReadView>,
     members: Arc<Members>,
@@ -211,6 +213,7 @@ impl WeakHandle {
             vitals: handle.vitals(),
             preferred: handle.preferred.clone(),
             control: handle.control.downgrade(),
+            proposer: handle.proposer.clone(),
             reads: handle.reads.clone(),
             view: handle.view.clone(),
             members: Arc::clone(&handle.members),

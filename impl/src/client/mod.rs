@@ -1,6 +1,7 @@
 //! What callers hold: the handle to a node, and sessions that apply each command once.
 
 pub(crate) mod abandoned;
+mod barrier;
 mod detached;
 mod direct_write;
 pub(crate) mod export;

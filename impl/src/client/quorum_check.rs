@@ -1,10 +1,11 @@
-//! Lets a change of the members begin only if the new voters have a majority that answers.
+//! Lets a change of the members begin only if the new voters have a majority that answers, and stores entries.
 
 use std::time::Duration;
 
 use quorate_spec::Target;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::barrier;
 use super::member_change::{MemberChange, MemberError};
 use super::membership::WeakHandle;
 use crate::driver::control::Control;
@@ -20,7 +21,7 @@ impl WeakHandle {
     pub(super) async fn await_quorum(&self, change: &MemberChange) -> Result<Target, MemberError> {
         // An answer from before the command proves nothing: the node may have died a moment ago.
         self.confirm_leadership().await?;
-        let first = self.roll_call().await?;
+        let mut first = self.roll_call().await?;
 
         let after = self.after(change, &first.configuration)?;
         let undone = change.undoing(&first.configuration, &after);
@@ -35,6 +36,14 @@ impl WeakHandle {
         let patience = if undone.is_some() { PATIENCE / 2 } else { PATIENCE };
         let patience = patience.max(2 * Duration::from_nanos(first.election_timeout.0));
         let began = Instant::now();
+
+        // A voter whose disk hangs has all entries while nobody writes. If even this entry is not committed,
+        // writes wait already, and the new voters only have to answer.
+        let logged = timeout(patience / 2, self.proposer.propose(barrier::entry())).await;
+        if let Ok(Ok(barrier)) = logged {
+            first.demand(barrier.entry.index);
+        }
+
         loop {
             let is_last = began.elapsed() >= patience;
             let call = self.roll_call().await?;
@@ -58,7 +67,6 @@ impl WeakHandle {
     }
 }
 
-/// A leader's refusal travels to a node of release 5 too, so it needs a variant that the release knows.
 fn refusal(shortfall: Shortfall, after: &Target) -> MemberError {
     let problem = match &shortfall {
         Shortfall::Silent(ids) if ids.len() == 1 => "does not answer",

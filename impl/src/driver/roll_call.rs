@@ -50,6 +50,8 @@ impl<H: NodeHost> Driver<H> {
             let match_index = if is_whole { peer.match_index } else { Index::ZERO };
             (*id, PeerAnswer { round: peer.heard.round, match_index })
         });
+        // A leader commits without its own disk, but fewer voters may need that disk.
+        let own = PeerAnswer { round: leadership.round, match_index: node.durable_index() };
 
         Some(RollCall {
             term: node.current_term(),
@@ -57,14 +59,19 @@ impl<H: NodeHost> Driver<H> {
             election_timeout: self.protocol.params.election_timeout,
             round: leadership.round,
             commit_index: node.commit_index(),
-            peers: peers.collect(),
+            peers: peers.chain([(node.id(), own)]).collect(),
         })
     }
 }
 
 impl RollCall {
-    /// What the target's voters lack, if only the answers to the round of `first` count. The leader itself and
-    /// the nodes that are no members yet always count: those get no vote before they have caught up.
+    /// From now on, a voter counts only if it has this committed entry too.
+    pub(crate) fn demand(&mut self, committed: Index) {
+        self.commit_index = self.commit_index.max(committed);
+    }
+
+    /// What the target's voters lack, if only the answers to the round of `first` count. The nodes that are no
+    /// members yet always count: they get no vote before they have caught up.
     pub(crate) fn shortfall(&self, first: &RollCall, target: &Target) -> Option<Shortfall> {
         let voters = Configuration::of(target.voters.iter().copied());
         if let Some(silent) = missing_for_quorum(&voters, |id| self.is_silent(first, id)) {

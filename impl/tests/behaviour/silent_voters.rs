@@ -153,3 +153,17 @@ async fn a_voter_that_takes_no_entries_does_not_count() {
     cluster.disk(THREE).resume();
     assert_eq!(voters_after(&cluster, ONE, remove(TWO)).await, [1, 3]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_whose_disk_hangs_does_not_count_in_an_idle_cluster() {
+    for (hanging, name, others) in [(THREE, "node 3 ", [1, 2]), (ONE, "node 1 ", [2, 3])] {
+        let cluster = led(3).await;
+        let written = node(&cluster, ONE).barrier().await.expect("all nodes run");
+        let has_all = || cluster.disk(hanging).durable().log.last().index >= written;
+        eventually("the node has all entries", async || has_all().then_some(())).await;
+
+        cluster.disk(hanging).stall();
+        is_refused(&cluster, ONE, remove(TWO), name).await;
+        assert_eq!(voters_after(&cluster, ONE, remove(hanging)).await, others);
+    }
+}

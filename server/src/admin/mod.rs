@@ -1,5 +1,6 @@
 //! The admin interface of a node: HTTP on an address of its own, on loopback or with mutual TLS.
 
+mod barrier;
 mod change;
 mod clock;
 mod data;
@@ -103,6 +104,7 @@ fn router(admin: Arc<Admin>) -> Router {
         .route("/transfer", post(nodes::transfer))
         .route("/campaign", post(change::campaign))
         .route("/readmit", post(change::readmit))
+        .route("/barrier", post(barrier::barrier))
         .route("/snapshot", post(data::snapshot))
         .route("/backup", get(data::backup))
         .route("/restore", post(data::restore))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use axum::extract::{RawQuery, State};
-use quorate::{NodeId, ReadLevel};
+use quorate::{Index, NodeId, ReadLevel};
 use tokio::time::timeout;
 
 use super::nodes::AdminRequest;
@@ -29,17 +29,44 @@ pub(super) async fn ready(
     let Ok(read) = timeout(PATIENCE, admin.node.read(ReadLevel::ReadIndex)).await else {
         return Err(Refused::unavailable(NO_LEADER));
     };
-    read.map_err(Refused::unavailable)?;
+    let committed = read.map_err(Refused::unavailable)?;
 
-    // Only once in a run: a later fault of a peer must not take this node away from its clients.
-    if query.as_deref() == Some("peers") && !admin.has_met_peers.load(Relaxed) {
-        admin.meet_peers().await?;
-        admin.has_met_peers.store(true, Relaxed);
+    if query.as_deref() == Some("peers") {
+        admin.serve_peers(committed).await?;
     }
     Ok("ready\n")
 }
 
 impl Admin {
+    /// Fails unless the node stores what is committed, and can form a majority with any of its peers.
+    async fn serve_peers(&self, committed: Index) -> Result<(), Refused> {
+        self.await_disk(committed).await?;
+
+        // Only once in a run: a later fault of a peer must not take this node away from its clients. And everybody
+        // may ask this route, so it must not keep adding to the log.
+        if !self.has_met_peers.load(Relaxed) {
+            self.meet_peers().await?;
+            self.await_disk(self.commit_barrier(PATIENCE).await?).await?;
+            self.has_met_peers.store(true, Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Waits until the log is on this node's disk up to this entry.
+    async fn await_disk(&self, index: Index) -> Result<(), Refused> {
+        let mut vitals = self.node.vitals();
+        let synced = async {
+            while vitals.now().durable < index {
+                vitals.changed().await?;
+            }
+            Some(())
+        };
+
+        let late =
+            || Refused::unavailable("committed entries wait for this node's disk: check the disk");
+        timeout(PATIENCE, synced).await.ok().flatten().ok_or_else(late)
+    }
+
     /// Asks each voter that the leader reaches. An answer needs the connections in both directions.
     async fn meet_peers(&self) -> Result<(), Refused> {
         let leader = self.node.view().leader.ok_or_else(|| Refused::unavailable(NO_LEADER))?;

@@ -198,6 +198,12 @@ pub(crate) struct Leader {
     pub(crate) leader: Option<u64>,
 }
 
+/// The result of `POST /barrier`.
+#[derive(Clone, Serialize, Deserialize, Debug)]
+pub(crate) struct BarrierEntry {
+    pub(crate) index: u64,
+}
+
 /// The result of `POST /snapshot`.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 pub(crate) struct SnapshotTaken {

@@ -1,14 +1,17 @@
 //! Says whether the cluster can serve without one of its nodes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
 
-use super::client::{AdminClient, AdminTarget};
+use super::client::{AdminClient, AdminTarget, UnknownRoute};
 use super::show;
 use crate::CommandError;
-use crate::admin::report::{MemberReport, NodeReport};
+use crate::admin::report::{BarrierEntry, MemberReport, NodeReport};
 
 /// Succeeds only if the other nodes can serve without this one. Run it before each planned stop
 #[derive(Args, Debug)]
@@ -26,37 +29,78 @@ struct StopVerdict {
     remaining: Vec<u64>,
 }
 
+/// How long the remaining voters may take to store and apply the new entry.
+const PATIENCE: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(50);
+
 impl MayStop {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let client = AdminClient::new(&self.target)?;
-        let ask = async {
-            let own: NodeReport = client.get("/status").await?;
-            let rows: BTreeMap<u64, MemberReport> = client.get("/nodes").await?;
-            Ok((own, rows))
-        };
-        let (own, rows) = client.supervise("Asking the nodes", ask).await?;
+        let verdict = client.supervise("Asking the nodes", judge(&client, self.node)).await?;
 
-        let id = self.node.unwrap_or(own.id);
-        if !rows.contains_key(&id) {
-            return Err(format!("node {id} is no member: look at `quorate status`").into());
-        }
-
-        let answered = Vec::from_iter(rows.values().filter_map(MemberReport::node).cloned());
-        let remaining = majority_without(id, &answered).map_err(|why| {
-            format!("node {id} must stay: {why}. Look at `quorate status`, and try again")
-        })?;
-
-        show(&self.target, &StopVerdict { id, remaining }, || {
+        let id = verdict.id;
+        show(&self.target, &verdict, || {
             format!("Node {id} may stop: the others can serve without it.")
         })
     }
 }
 
-/// A voter that lacks more committed entries would delay the next writes.
-const MOST_LAG: u64 = 1_000;
+async fn judge(client: &AdminClient, node: Option<u64>) -> Result<StopVerdict, CommandError> {
+    let own: NodeReport = client.get("/status").await?;
+    let id = node.unwrap_or(own.id);
+    let rows: BTreeMap<u64, MemberReport> = client.get("/nodes").await?;
+    if !rows.contains_key(&id) {
+        return Err(format!("node {id} is no member: look at `quorate status`").into());
+    }
 
-/// The fit voters beside `leaving`, if they are a majority and all reach each other. `nodes` have answered.
-fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, String> {
+    // Only a lagging voter is worth waiting for.
+    let refusal =
+        |why| format!("node {id} must stay: {why}. Look at `quorate status`, and try again");
+    let nodes = answered(&rows);
+    majority_without(id, &nodes, 0).map_err(refusal)?;
+
+    let entry = new_entry(client, &own, &nodes).await.map_err(|it| refusal(it.to_string()))?;
+    let end = Instant::now() + PATIENCE;
+    loop {
+        let is_last = Instant::now() >= end;
+        match majority_without(id, &answered(&client.get("/nodes").await?), entry) {
+            Ok(remaining) => return Ok(StopVerdict { id, remaining }),
+            Err(why) if is_last => return Err(refusal(why).into()),
+            Err(_) => sleep(PAUSE).await,
+        }
+    }
+}
+
+fn answered(rows: &BTreeMap<u64, MemberReport>) -> Vec<NodeReport> {
+    rows.values().filter_map(MemberReport::node).cloned().collect()
+}
+
+/// Has the cluster commit an entry, and returns its index. Without one, a voter whose disk hangs looks healthy in an
+/// idle cluster. If the node at `--admin` cannot log one, returns the last entry of the leader.
+async fn new_entry(
+    client: &AdminClient,
+    own: &NodeReport,
+    nodes: &[NodeReport],
+) -> Result<u64, CommandError> {
+    if !own.old_copies.contains(&own.id) {
+        match client.post("/barrier", "").await {
+            Ok(BarrierEntry { index }) => return Ok(index),
+            Err(error) if error.is::<UnknownRoute>() => {}
+            Err(error) => return Err(error),
+        }
+    }
+
+    warn!(
+        "the node at --admin runs release 16 or on an old copy, so it cannot test the disks of an idle \
+         cluster: ask another node for that"
+    );
+    let leader = NodeReport::leader_among(&Vec::from_iter(nodes));
+    Ok(leader.map_or(0, |leader| leader.last))
+}
+
+/// The fit voters beside `leaving`, if they are a majority and all reach each other. A fit voter has stored and
+/// applied `entry`. `nodes` have answered.
+fn majority_without(leaving: u64, nodes: &[NodeReport], entry: u64) -> Result<Vec<u64>, String> {
     let leader = nodes.iter().filter(|it| it.role == "leader").max_by_key(|it| it.term);
     let leader = leader.ok_or("no leader answers")?;
     if leader.is_changing {
@@ -71,7 +115,7 @@ fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, Stri
             problems.push_str(&format!(". Node {id} does not answer"));
             continue;
         };
-        match problem(node, leader, &staying, &fit) {
+        match problem(node, leader, &staying, &fit).or_else(|| delay(node, leader, entry)) {
             Some(problem) => problems.push_str(&format!(". Node {id} {problem}")),
             None => fit.push(node),
         }
@@ -102,13 +146,22 @@ fn problem(
 
     let needs_snapshot =
         leader.followers.get(&node.id).is_some_and(|it| it.replication == "snapshot");
-    let lag = leader.committed.saturating_sub(node.applied.min(node.durable));
-    if needs_snapshot || lag > MOST_LAG {
+    if needs_snapshot {
         return Some("is still catching up".to_owned());
     }
 
     let other = fit.iter().find(|other| are_apart(node, other))?;
     Some(format!("and node {} do not reach each other", other.id))
+}
+
+/// Why writes would wait for this voter, if it lacks `entry`.
+fn delay(node: &NodeReport, leader: &NodeReport, entry: u64) -> Option<String> {
+    // A follower's own log may end with entries of an earlier leader.
+    let stored = leader.followers.get(&node.id).map_or(node.durable, |it| it.matched);
+    if stored < entry && node.durable < node.last {
+        return Some("has not synced the latest entries: if that lasts, check its disk".to_owned());
+    }
+    (stored.min(node.applied) < entry).then(|| "is still catching up".to_owned())
 }
 
 fn are_apart(one: &NodeReport, other: &NodeReport) -> bool {
@@ -118,6 +171,11 @@ fn are_apart(one: &NodeReport, other: &NodeReport) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::report::FollowerReport;
+
+    fn majority_without(leaving: u64, nodes: &[NodeReport]) -> Result<Vec<u64>, String> {
+        super::majority_without(leaving, nodes, 4_990)
+    }
 
     fn healthy(voters: u64) -> Vec<NodeReport> {
         let node = |id| NodeReport {
@@ -135,15 +193,20 @@ mod tests {
 
     #[test]
     fn each_fault_of_another_voter_keeps_one_of_three_but_not_one_of_five() {
-        let faults: [fn(&mut Vec<NodeReport>); 10] = [
+        let faults: [fn(&mut Vec<NodeReport>); 11] = [
             |nodes| drop(nodes.remove(2)),
             |nodes| nodes[2].has_lost_snapshot = true,
             |nodes| nodes[0].old_copies = [3].into(),
             |nodes| nodes[1].old_copies = [3].into(),
             |nodes| nodes[2].leader = None,
             |nodes| nodes[2].diverged_leader = Some(1),
-            |nodes| nodes[2].applied = 0,
-            |nodes| nodes[2].durable = 0,
+            |nodes| nodes[2].applied -= 1,
+            |nodes| nodes[2].durable -= 1,
+            |nodes| {
+                let replication = "probing".to_owned();
+                let follower = FollowerReport { matched: 4_000, silent_seconds: None, replication };
+                nodes[0].followers.insert(3, follower);
+            },
             |nodes| nodes[2].unreachable = [(2, String::new())].into(),
             |nodes| nodes[1].unreachable = [(3, String::new())].into(),
         ];
