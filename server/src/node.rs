@@ -15,6 +15,7 @@ use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
+use crate::admin::lineage::StoredLineage;
 use crate::admin::listener::{self, MOST_MONITORS, MOST_OPERATORS};
 use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::serve::access::ClientAccess;
@@ -73,7 +74,7 @@ impl KeyValueServer {
         let proposals = startup.execute_commands(&opened, sentinel.clone());
         startup.import_addresses(&opened, remembered);
 
-        let admin = startup.run_admin(&opened.node, &proposals, advertised);
+        let admin = startup.run_admin(&opened, &proposals, advertised);
         started.send_replace(Some(admin));
 
         let stop = Arc::new(PlannedStop::default());
@@ -222,6 +223,7 @@ struct OpenedNode {
     node: TcpNode,
     store: Store,
     clock: Arc<ClusterClock>,
+    lineage: Arc<StoredLineage>,
 }
 
 impl<'a> Startup<'a> {
@@ -280,9 +282,11 @@ impl<'a> Startup<'a> {
             Some(stamp.to_bytes())
         };
 
+        let is_new = !quorate::disk::DiskStorage::is_at(&site.directory);
         let opened = self.options.builder().stamp(stamp).open(site, store.clone()).await;
         let node = opened.map_err(advice::for_serve)?;
-        Ok(OpenedNode { node, store, clock })
+        let lineage = Arc::new(StoredLineage::open(&self.options.data, node.handle(), is_new));
+        Ok(OpenedNode { node, store, clock, lineage })
     }
 
     fn log_start(&self, clients: SocketAddr, admin: SocketAddr) {
@@ -324,7 +328,7 @@ impl<'a> Startup<'a> {
     /// Creates the admin interface, and starts its tasks.
     fn run_admin(
         &mut self,
-        node: &TcpNode,
+        OpenedNode { node, lineage, .. }: &OpenedNode,
         proposals: &Arc<Proposals>,
         advertised: String,
     ) -> Arc<Admin> {
@@ -335,6 +339,7 @@ impl<'a> Startup<'a> {
             network: Arc::clone(node.network()),
             proposals: Arc::clone(proposals),
             directory: self.directory.clone(),
+            lineage: Arc::clone(lineage),
             clients: advertised,
             naming: Default::default(),
             has_met_peers: false.into(),

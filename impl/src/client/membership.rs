@@ -1,7 +1,7 @@
 //! Changes the members at any node. A follower passes the change to its leader, which first reaches each new
 //! member at its address.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +22,7 @@ use crate::machine::pending::Proposer;
 use crate::peers::AddressBook;
 use crate::peers::admission::AdmissionEvent;
 use crate::peers::book::Trial;
+use crate::peers::register::DirectoryId;
 use crate::runtime::members::Members;
 use crate::runtime::task::panics;
 use crate::telemetry::vitals::VitalsWatch;
@@ -121,6 +122,13 @@ impl Handle {
     #[must_use]
     pub fn address(&self, id: NodeId) -> Option<String> {
         self.book.as_ref()?.address(id)
+    }
+
+    /// The directory of this node, and of each node that it has ever met. These ids are random, so they tell
+    /// apart two clusters with the same name and members. Empty with a transport of your own.
+    #[must_use]
+    pub fn directories(&self) -> BTreeMap<NodeId, DirectoryId> {
+        self.book.as_ref().map(|book| book.register().directories()).unwrap_or_default()
     }
 }
 

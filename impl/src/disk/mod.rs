@@ -54,6 +54,7 @@ use tracing::{info, info_span};
 
 pub use self::error::OpenError;
 pub use self::identity::DirectoryIdentity;
+pub use self::remains::has_member;
 pub use self::small_files::forget;
 #[doc(hidden)]
 pub use crate::deprecated::in_disk::*;

@@ -25,7 +25,7 @@ use crate::disk::segments::{self, Window};
 use crate::disk::snapshot_files::{self, SnapshotFiles, is_loss};
 use crate::disk::{log_storage, small_files};
 use crate::peers::files::{HISTORY, REGISTER};
-use crate::peers::register::says_borrowed;
+use crate::peers::register::{DirectoryId, directories_in, says_borrowed};
 use crate::peers::says_old_copy;
 use crate::storage::record::Record;
 use crate::storage::space::Space;
@@ -42,6 +42,7 @@ pub(crate) struct Remains {
     /// The first damage that was found.
     pub(crate) damage: Option<OpenError>,
     pub(crate) is_old_copy: bool,
+    pub(crate) directories: BTreeMap<NodeId, DirectoryId>,
     /// Whether the node is a founder whose store never got the first state of the cluster.
     pub(crate) is_borrowed: bool,
     reader: SegmentReader<ReadOnly>,
@@ -85,6 +86,7 @@ impl Remains {
         let history = small_files::text_of(&root, HISTORY).ok().flatten();
         let is_old_copy = history.is_some_and(|text| says_old_copy(&text));
         let register = small_files::text_of(&root, REGISTER).ok().flatten();
+        let directories = directories_in(node, owner.incarnation, register.as_deref());
         let is_borrowed = register.is_some_and(|text| says_borrowed(&text));
 
         let reader = SegmentReader {
@@ -94,12 +96,26 @@ impl Remains {
             _directory: Arc::new(directory),
             _busy: mpsc::channel(1).0,
         };
-        Ok(Remains { owner, log, snapshot, damage, is_old_copy, is_borrowed, reader })
+        Ok(Remains { owner, log, snapshot, damage, is_old_copy, directories, is_borrowed, reader })
     }
 
     pub(crate) async fn fetch(&self, stretch: Stretch) -> Result<Vec<Record>, StorageError> {
         self.reader.clone().records(stretch).await
     }
+}
+
+/// Whether the log of a stopped node has entries, and names this id as a member. [`forget`](super::forget) is
+/// dangerous for such an id, because that member may have voted or acknowledged entries.
+///
+/// # Errors
+/// [`OpenError`] says what is wrong with the directory, for example that a running node has it open.
+pub fn has_member(directory: impl AsRef<Path>, id: NodeId) -> Result<bool, OpenError> {
+    let directory = Directory::found(directory.as_ref())?;
+    let format = Format { seed: directory.identity.incarnation };
+    let [log, states] = [directory.log(), directory.states()].map(|it| ReadOnly(Folder::at(it)));
+
+    let (log, ..) = as_a_node(&log, &states, format, false)?;
+    Ok(log.last().index > Index::ZERO && log.configuration().is_member(id))
 }
 
 fn is_damage(error: &OpenError) -> bool {

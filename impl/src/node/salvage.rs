@@ -1,6 +1,7 @@
 //! Reads the data of a stopped node without its cluster. This is the last resort after a quorum was
 //! lost for good.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use quorate_spec::{EntryId, Index, NodeId};
@@ -9,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::disk::remains::Remains;
-use crate::disk::{DiskStorage, OpenError};
+use crate::disk::{DirectoryId, DiskStorage, OpenError};
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::{StoreOwner, StoreStage};
 use crate::machine::sessions::Sessions;
@@ -44,6 +45,8 @@ pub struct Salvaged {
     /// Whether a peer has told the node that this directory is an [old copy](crate::Handle::old_copies). Prefer
     /// another directory with the cluster's data then, whatever its last entry.
     pub is_old_copy: bool,
+    /// The node's [directories](crate::Handle::directories).
+    pub directories: BTreeMap<NodeId, DirectoryId>,
 }
 
 /// Why the data of a directory is unusable.
@@ -150,7 +153,8 @@ impl Salvage {
             damage => damage.map(|damage| describe(damage, done)),
         };
         machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
-        Ok(Salvaged { last: done, damage, is_old_copy: remains.is_old_copy })
+        let Remains { is_old_copy, directories, .. } = remains;
+        Ok(Salvaged { last: done, damage, is_old_copy, directories })
     }
 }
 

@@ -111,6 +111,10 @@ impl PeerRecords {
         next
     }
 
+    pub(super) fn directories(&self) -> impl Iterator<Item = (NodeId, DirectoryId)> {
+        self.met.iter().filter_map(|(id, directory)| Some((*id, (*directory)?)))
+    }
+
     /// Compares the node's directory with the first one.
     pub(super) fn judge(&self, id: NodeId, directory: Option<DirectoryId>) -> DirectoryMatch {
         match self.met.get(&id) {

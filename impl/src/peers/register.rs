@@ -18,7 +18,7 @@
 //! first caller gets the id. Without TLS, anyone who answers at a known address gets it. The real
 //! server is then refused until an operator removes the id: see [`forget`](crate::disk::forget).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
 use std::num::{NonZeroU16, NonZeroU64};
 use std::sync::{Arc, MutexGuard};
@@ -201,6 +201,11 @@ impl Register {
         self.0.own
     }
 
+    /// The directory of this node, and of each node that it has met.
+    pub(crate) fn directories(&self) -> BTreeMap<NodeId, DirectoryId> {
+        self.notes().directories().chain(self.0.node.zip(self.0.own)).collect()
+    }
+
     /// The number of saved nodes that meet the condition.
     pub(crate) fn count(&self, condition: impl Fn(NodeId) -> bool) -> usize {
         self.notes().met.keys().filter(|id| condition(**id)).count()
@@ -361,6 +366,16 @@ pub(crate) fn owner_of(node: NodeId, text: &str) -> Option<u64> {
     let number = text.lines().next()?.rsplit(' ').next()?;
     let directory = u64::from_str_radix(number, 16).ok()?;
     parse(node, directory, text).map(|_| directory)
+}
+
+/// Like [`Register::directories`], for the text of a register that may be missing or damaged.
+pub(crate) fn directories_in(
+    node: NodeId,
+    directory: u64,
+    text: Option<&str>,
+) -> BTreeMap<NodeId, DirectoryId> {
+    let notes = text.and_then(|text| parse(node, directory, text)).unwrap_or_default();
+    notes.directories().chain(DirectoryId::new(directory).map(|own| (node, own))).collect()
 }
 
 /// Whether the register with this text says that the node's store still lacks the cluster's first state.

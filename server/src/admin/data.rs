@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
+use super::lineage::{BackupOrigin, BackupSummary};
 use super::report::{Restored, SnapshotTaken};
 use super::stream::{self, PieceReader, STALL};
 use super::{Admin, Refused};
@@ -52,9 +53,11 @@ pub(super) async fn backup(State(admin): State<Arc<Admin>>) -> Result<Body, Refu
     admin.proposals.catch_up(&Caller::server()).await.map_err(Refused::unavailable)?;
 
     let data = admin.proposals.store.now();
+    let node = &admin.node;
+    let origin = BackupOrigin::new(node.id(), &node.directories(), node.view().term, &data);
     Ok(stream::body(move |out| {
         let _turn = turn;
-        data.write_backup(out)
+        data.write_backup_from(&origin.to_bytes(), out)
     }))
 }
 
@@ -95,19 +98,23 @@ async fn load(admin: &Admin, backup: PieceReader, overwrite: bool) -> Result<u64
     let mut open = OpenRestore(Some((Arc::clone(proposals), id)));
 
     step(proposals, id, RestoreStep::Begin { overwrite }).await?;
-    let staged = stage_all(proposals, id, backup).await?;
+    let summary = stage_all(proposals, id, backup).await?;
     let restored = step(proposals, id, RestoreStep::Finish { overwrite }).await?;
+    let keys = restored.unwrap_or(summary.keys);
 
     open.0 = None;
-    Ok(restored.unwrap_or(staged))
+    let lineage = Arc::clone(&admin.lineage);
+    // The keys are restored, even if this node's disk hangs.
+    let _ = timeout(super::PATIENCE, spawn_blocking(move || lineage.note_restore(summary))).await;
+    Ok(keys)
 }
 
-/// Has every node keep all keys of the backup aside, and returns their number.
+/// Has every node keep all keys of the backup aside.
 async fn stage_all(
     proposals: &Arc<Proposals>,
     id: u64,
     backup: PieceReader,
-) -> Result<u64, Refused> {
+) -> Result<BackupSummary, Refused> {
     let (sender, mut slices) = mpsc::channel(1);
     let reading = spawn_blocking(move || cut(backup, &sender));
 
@@ -122,8 +129,8 @@ async fn stage_all(
     }
     settle(&mut sent, 0).await?;
 
-    let keys = reading.await.map_err(io::Error::other).flatten();
-    keys.map_err(not_restored)
+    let summary = reading.await.map_err(io::Error::other).flatten();
+    summary.map_err(not_restored)
 }
 
 /// Has every node keep the items aside.
@@ -159,14 +166,14 @@ fn length(item: &BackupItem) -> usize {
     }
 }
 
-/// Cuts the keys of a backup into slices, and returns their number.
-fn cut(backup: PieceReader, slices: &mpsc::Sender<KeySlice>) -> io::Result<u64> {
+/// Cuts the keys of a backup into slices.
+fn cut(backup: PieceReader, slices: &mpsc::Sender<KeySlice>) -> io::Result<BackupSummary> {
     let send =
         |slice| slices.blocking_send(slice).map_err(|_| io::Error::other("the restore has ended"));
 
     let mut slice = Vec::new();
     let mut bytes = 0;
-    let count = backup::read(backup, |item| {
+    let frame = backup::read_with_frame(backup, |item| {
         let length = length(&item);
         if bytes + length > SLICE_BYTES && bytes > 0 {
             send(std::mem::take(&mut slice))?;
@@ -178,7 +185,7 @@ fn cut(backup: PieceReader, slices: &mpsc::Sender<KeySlice>) -> io::Result<u64> 
     })?;
 
     send(slice)?;
-    Ok(count)
+    Ok(BackupSummary::of(&frame))
 }
 
 /// Waits until at most so many slices are on their way.

@@ -6,6 +6,7 @@ mod clock;
 mod data;
 mod discovery;
 mod leader_removal;
+pub(crate) mod lineage;
 pub(crate) mod listener;
 mod master_choice;
 mod nodes;
@@ -46,6 +47,7 @@ pub(crate) struct Admin {
     pub(crate) network: Arc<TcpTransport>,
     pub(crate) proposals: Arc<Proposals>,
     pub(crate) directory: PathBuf,
+    pub(crate) lineage: Arc<lineage::StoredLineage>,
     /// The address for Redis clients.
     pub(crate) clients: String,
     pub(crate) naming: sentinels::SharedNaming,
@@ -177,6 +179,7 @@ impl Admin {
             diverged_leader: self.node.diverged_leader().map(|id| id.0),
             has_lost_snapshot: self.node.has_lost_snapshot(),
             commit_obstacle: self.node.commit_obstacle().map(|it| it.to_string()),
+            lineage: Some(self.lineage.get()),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }

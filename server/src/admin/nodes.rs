@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::change::not_leader;
 use super::report::{
-    INSISTS, Leader, MemberReport, MembersRequest, Membership, NodeReport, TransferRequest,
+    Leader, MemberReport, MembersRequest, Membership, NodeReport, TransferRequest,
 };
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::proposals::OLD_COPY;
@@ -81,14 +81,7 @@ pub(super) async fn members(
     State(admin): State<Arc<Admin>>,
     Json(change): Json<MembersRequest>,
 ) -> Result<Json<Membership>, Refused> {
-    let plain = MembersRequest { even_if_writes_stop: false, ..change.clone() };
-    match admin.ask_leader(&AdminRequest::ChangeMembers(change)).await {
-        // An older leader has not read the request, and makes every change anyway.
-        Err(Refused(_, why)) if why.contains(&format!("unknown field {INSISTS}")) => {
-            admin.ask_leader(&AdminRequest::ChangeMembers(plain)).await.map(Json)
-        }
-        outcome => outcome.map(Json),
-    }
+    admin.ask_leader(&AdminRequest::ChangeMembers(change)).await.map(Json)
 }
 
 /// Hands leadership over: `POST /transfer`.

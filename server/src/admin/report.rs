@@ -6,6 +6,8 @@ use quorate::Follower;
 use quorate::tcp::{LinkTrouble, TroubleKind};
 use serde::{Deserialize, Serialize};
 
+use super::lineage::Lineage;
+
 /// A member, as far as it can be reached.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 #[serde(rename_all = "lowercase")]
@@ -80,6 +82,9 @@ pub(crate) struct NodeReport {
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]
     pub(crate) followers: BTreeMap<u64, FollowerReport>,
+    /// `None` at release 16.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lineage: Option<Lineage>,
 }
 
 impl NodeReport {
@@ -169,8 +174,7 @@ pub(crate) struct MembersRequest {
     pub(crate) remove: BTreeSet<u64>,
     /// Learners that become voters.
     pub(crate) promote: BTreeSet<u64>,
-    /// Makes the change although the new voters have no majority that answers. Older versions refuse the field.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    /// Makes the change although the new voters have no majority that answers.
     pub(crate) even_if_writes_stop: bool,
 }
 

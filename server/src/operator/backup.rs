@@ -1,7 +1,8 @@
 //! Saves the data of a cluster to a file, and loads it into another cluster.
 
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Seek, Write};
+use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,13 +15,13 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use super::client::{AdminClient, AdminTarget};
+use super::destination::{BackupDraft, ExistingFile, check};
 use super::{print, show};
-use crate::admin::report::Restored;
+use crate::admin::lineage::Lineage;
+use crate::admin::report::{MemberReport, Restored};
 use crate::admin::stream::{self, STALL};
-use crate::files::{
-    DraftFile, blame_temporary_folder, is_dash_on_terminal, is_standard_output, temporary,
-};
-use crate::store::{backup, count};
+use crate::files::{blame_temporary_folder, is_dash_on_terminal, is_standard_output, temporary};
+use crate::store::count;
 use crate::{CommandError, advice, logging};
 
 /// Saves all keys to a file, while the cluster works
@@ -28,9 +29,8 @@ use crate::{CommandError, advice, logging};
 pub(crate) struct Backup {
     /// The file for the backup. `-` is the standard output, which must not be a terminal
     pub(crate) file: PathBuf,
-    /// Fails if the file exists. Without this flag, the new backup replaces it once it is complete
-    #[arg(long)]
-    keep_existing: bool,
+    #[command(flatten)]
+    existing: ExistingFile,
     #[command(flatten)]
     target: AdminTarget,
 }
@@ -38,7 +38,7 @@ pub(crate) struct Backup {
 /// Loads a backup into a cluster without keys
 #[derive(Args, Debug)]
 pub(crate) struct Restore {
-    /// The backup. `-` is the standard input, unless that is a terminal
+    /// The backup. `-` is the standard input, which must not be a terminal
     file: PathBuf,
     /// Replaces keys that the cluster has, even if their values are newer. Its other keys stay
     #[arg(long)]
@@ -55,30 +55,37 @@ struct Saved<'a> {
 
 impl Backup {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let Backup { file, keep_existing, target } = self;
+        let Backup { file, existing, target } = self;
         refuse_terminal(&file)?;
 
         let client = AdminClient::new(&target)?;
-        let mut draft = begin(&file, keep_existing)?;
+        let mut draft = BackupDraft::begin(&file, existing)?;
 
         let receive = async {
             let mut body = client.send(Method::GET, "/backup", Body::empty()).await?.into_body();
             let stalled = |_| "the node sends no more of the backup: try again";
             while let Some(frame) = timeout(STALL, body.frame()).await.map_err(stalled)? {
                 let bytes = frame?.into_data().unwrap_or_default();
-                draft.file.write_all(&bytes).map_err(|error| unwritable_draft(&file, error))?;
+                draft.write(|file| file.write_all(&bytes))?;
                 client.moved.fetch_add(bytes.len() as u64, Relaxed);
             }
-            Ok(())
+            if draft.meets_a_file() { lineages(&client).await } else { Ok(Vec::new()) }
         };
-        client.supervise("Saving the backup", receive).await?;
+        let lineages = client.supervise("Saving the backup", receive).await?;
 
-        let bytes = finish(draft, &file)?;
+        let bytes = draft.finish(&lineages)?;
         if target.json {
             return report(&file, &serde_json::to_string(&Saved { file: &file, bytes })?);
         }
         report(&file, &format!("Saved {bytes} bytes to {}.", file.display()))
     }
+}
+
+/// What the members that answer know of their cluster's past.
+async fn lineages(client: &AdminClient) -> Result<Vec<Lineage>, CommandError> {
+    let rows: BTreeMap<u64, MemberReport> = client.get("/nodes").await?;
+    let nodes = rows.values().filter_map(MemberReport::node);
+    Ok(nodes.map(|node| node.lineage.clone().unwrap_or_default()).collect())
 }
 
 impl Restore {
@@ -109,8 +116,10 @@ impl Restore {
 fn open(file: &Path) -> io::Result<File> {
     let is_dash = file == Path::new("-");
     if is_dash && io::stdin().is_terminal() {
-        // In older releases, `backup -` wrote the file `./-`.
-        return File::open(file).map_err(blame_terminal);
+        return Err(io::Error::other(
+            "the standard input is a terminal. Redirect it from a backup, and leave out -t under \
+             `ssh -t` or `kubectl exec -t`. For a file named -, write ./-",
+        ));
     }
 
     let is_pipe = file == Path::new("/dev/stdin") && !file.is_file();
@@ -121,18 +130,6 @@ fn open(file: &Path) -> io::Result<File> {
     let mut copy = temporary()?;
     io::copy(&mut io::stdin(), &mut copy).map_err(blame_temporary_folder)?;
     Ok(copy)
-}
-
-/// Without a file named `-`, the operator has meant the standard input.
-fn blame_terminal(error: io::Error) -> io::Error {
-    if error.kind() != io::ErrorKind::NotFound {
-        return error;
-    }
-
-    io::Error::other(
-        "the standard input is a terminal, and there is no file ./-. Redirect the input from a \
-         backup, and leave out -t under `ssh -t` or `kubectl exec -t`",
-    )
 }
 
 /// Prints a result. It goes to the standard error if the standard output has the backup.
@@ -154,44 +151,4 @@ pub(super) fn refuse_terminal(file: &Path) -> Result<(), CommandError> {
     let error = "the standard output is a terminal, which cannot take a backup. Redirect it, and leave \
                  out -t under `ssh -t` or `kubectl exec -t`. For a file named -, write ./-";
     Err(error.into())
-}
-
-/// Begins the file of a backup.
-pub(super) fn begin(file: &Path, keep_existing: bool) -> Result<DraftFile, CommandError> {
-    let mut draft = DraftFile::new(file).map_err(|error| unwritable(file, &error))?;
-    draft.may_replace = !keep_existing;
-
-    let replaced = file.metadata().ok().filter(|_| !is_standard_output(file));
-    let Some(existing) = replaced else { return Ok(draft) };
-    if keep_existing {
-        return Err(format!("{} exists: choose another name", file.display()).into());
-    }
-    if existing.len() > 0 {
-        tracing::warn!(file = %file.display(), "the backup replaces this file: --keep-existing prevents that");
-    }
-    Ok(draft)
-}
-
-/// Gives the backup its name, and returns its length. Reads it first, so that damage is noticed today.
-pub(super) fn finish(mut draft: DraftFile, file: &Path) -> Result<u64, CommandError> {
-    let finished = check(&mut draft.file).and_then(|length| draft.finish().map(|()| length));
-    finished.map_err(|error| unwritable(file, &error))
-}
-
-/// The error of a write to the draft. The draft of the standard output is a temporary file.
-pub(super) fn unwritable_draft(file: &Path, error: io::Error) -> CommandError {
-    let error = if is_standard_output(file) { blame_temporary_folder(error) } else { error };
-    unwritable(file, &error)
-}
-
-fn unwritable(file: &Path, error: &io::Error) -> CommandError {
-    format!("cannot write {}: {error}", file.display()).into()
-}
-
-/// The length of an undamaged backup. The file is at its beginning afterwards.
-fn check(file: &mut File) -> io::Result<u64> {
-    file.rewind()?;
-    backup::read(&*file, |_| Ok(()))?;
-    file.rewind()?;
-    Ok(file.metadata()?.len())
 }

@@ -16,6 +16,9 @@ pub(crate) struct Forget {
     /// The data directory of the stopped node that refuses the id
     #[arg(long, value_name = "DIRECTORY")]
     data: PathBuf,
+    /// Forgets the id although it is a member. If that member has ever run, the cluster can lose acknowledged writes
+    #[arg(long)]
+    even_if_writes_are_lost: bool,
     /// Prints JSON
     #[arg(long)]
     json: bool,
@@ -23,10 +26,21 @@ pub(crate) struct Forget {
 
 impl Forget {
     pub(crate) fn run(self) -> Result<(), CommandError> {
-        let Forget { node, data, json } = self;
+        let Forget { node, data, even_if_writes_are_lost, json } = self;
         crate::data_flag::check(&data)?;
 
-        let forgotten = quorate::disk::forget(data.join("node"), NodeId(node))?;
+        let directory = data.join("node");
+        if !even_if_writes_are_lost && quorate::disk::has_member(&directory, NodeId(node))? {
+            return Err(format!(
+                "nothing was forgotten, because node {node} is a member. On another disk, it would lack its \
+                 votes and entries, and the cluster could lose acknowledged writes. Start this node again, and \
+                 give the other server a new id: quorate members replace {node} ID=HOST:PORT. If no majority \
+                 can start, use `quorate recover`"
+            )
+            .into());
+        }
+
+        let forgotten = quorate::disk::forget(directory, NodeId(node))?;
 
         print(&match (json, forgotten) {
             (true, _) => serde_json::json!({ "forgotten": forgotten }).to_string(),

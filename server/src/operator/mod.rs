@@ -2,6 +2,7 @@
 
 mod backup;
 mod client;
+mod destination;
 mod forget;
 mod may_stop;
 mod readmit;
@@ -81,9 +82,8 @@ enum MembersChange {
 
 impl MembersCommand {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let insists = self.even_if_writes_stop;
         let (mut request, target) = self.change.into_request()?;
-        request.even_if_writes_stop = insists;
+        request.even_if_writes_stop = self.even_if_writes_stop;
 
         let client = AdminClient::new(&target)?;
         let body = serde_json::to_vec(&request)?;
@@ -94,7 +94,7 @@ impl MembersCommand {
             }
         };
         let outcome = client.supervise("Changing the members", change).await;
-        let members: Membership = outcome.map_err(|error| name_the_flag(error, insists))?;
+        let members: Membership = outcome.map_err(spell_as_flag)?;
 
         show(&target, &members, || describe(&members))
     }
@@ -140,16 +140,9 @@ fn describe(members: &Membership) -> String {
     format!("The voters are now {voters}, and the learners {learners}.")
 }
 
-/// The node's error names a field of the request. This command has a flag instead. Release 5 rejects that field.
-fn name_the_flag(error: CommandError, insists: bool) -> CommandError {
-    match error.to_string() {
-        text if insists && text.ends_with("422 Unprocessable Entity") => {
-            format!("{text}. This node is too old for --even-if-writes-stop: ask an upgraded one")
-                .into()
-        }
-        text if text.contains(INSISTS) => text.replace(INSISTS, "--even-if-writes-stop").into(),
-        _ => error,
-    }
+/// A node's refusal names the field of the request for which this command has a flag.
+fn spell_as_flag(error: CommandError) -> CommandError {
+    error.to_string().replace(INSISTS, "--even-if-writes-stop").into()
 }
 
 /// Hands leadership over to another node

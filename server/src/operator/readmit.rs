@@ -36,10 +36,7 @@ impl Readmit {
         let done: Readmission = client.supervise("Readmitting", request).await?;
 
         show(&target, &done, || {
-            format!(
-                "Node {id} is readmitted. Let it catch up before you restart it. A peer that runs release 4 \
-                 still refuses it: upgrade that peer, and repeat this command. {RISK}"
-            )
+            format!("Node {id} is readmitted. Let it catch up before you restart it. {RISK}")
         })
     }
 }

@@ -8,7 +8,9 @@ use quorate::tcp::ClusterId;
 use quorate::{NodeId, Salvage, Salvaged};
 use serde::Serialize;
 
-use super::backup::{begin, finish, refuse_terminal, report, unwritable_draft};
+use super::backup::{refuse_terminal, report};
+use super::destination::{BackupDraft, ExistingFile};
+use crate::admin::lineage::BackupOrigin;
 use crate::serve::options::SESSIONS;
 use crate::store::{Store, count};
 use crate::{CommandError, advice, logging};
@@ -30,9 +32,8 @@ pub(crate) struct Recover {
     /// Saves what is intact, if a file is damaged or missing
     #[arg(long)]
     intact_part: bool,
-    /// Fails if the file exists. Without this flag, the new backup replaces it once it is complete
-    #[arg(long)]
-    keep_existing: bool,
+    #[command(flatten)]
+    existing: ExistingFile,
     /// Does not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -73,7 +74,7 @@ while their volumes were missing, and keep all files.
 
 impl Recover {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let Recover { file, id, data, cluster, intact_part, keep_existing, yes, json } = self;
+        let Recover { file, id, data, cluster, intact_part, existing, yes, json } = self;
         refuse_terminal(&file)?;
         crate::data_flag::check(&data)?;
         if !yes {
@@ -85,10 +86,10 @@ impl Recover {
         let cluster = ClusterId::new(cluster)?;
         let salvage =
             Salvage { directory, cluster: cluster.clone(), id: NodeId(id), sessions: SESSIONS };
-        let mut draft = begin(&file, keep_existing)?;
+        let mut draft = BackupDraft::begin(&file, existing)?;
 
         let salvaged = salvage.read_intact(store.clone()).await;
-        let Salvaged { last, damage, is_old_copy, .. } =
+        let Salvaged { last, damage, is_old_copy, directories, .. } =
             salvaged.map_err(|error| advice::for_recover(error, &cluster))?;
 
         match damage {
@@ -105,8 +106,10 @@ impl Recover {
         }
 
         let found = store.now();
-        found.write_backup(&mut draft.file).map_err(|error| unwritable_draft(&file, error))?;
-        finish(draft, &file)?;
+        let origin = BackupOrigin::new(NodeId(id), &directories, last.term, &found).to_bytes();
+        draft.write(|file| found.write_backup_from(&origin, file))?;
+        // A survivor may be far behind, so its data replaces only a backup that is known to be older.
+        draft.finish(&[])?;
 
         let result = RecoveryResult {
             keys: found.len() as u64,

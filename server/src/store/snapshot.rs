@@ -45,6 +45,7 @@ struct SnapshotRest<'a> {
 }
 
 impl Data {
+    #[cfg(test)]
     pub(crate) fn write_backup(&self, out: impl Write) -> io::Result<()> {
         self.write_backup_from(&[], out)
     }

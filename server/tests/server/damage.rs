@@ -147,7 +147,7 @@ fn recover_saves_an_intact_snapshot_and_the_intact_entries_after_it() {
         harms.iter().for_each(|(part, how)| harm(&cluster, 1, part, *how));
         let (is_saved, said) = recover(&cluster, 1, "remains", &[]);
         assert!(!is_saved, "{harms:?}: {said}");
-        let (is_saved, said) = recover(&cluster, 1, "remains", &["--intact-part"]);
+        let (is_saved, said) = recover(&cluster, 1, "remains", &["--intact-part", "--replace"]);
         let is_right = match keys {
             Some(keys) => is_saved && said.starts_with(&format!("Saved {keys} keys")),
             None => !is_saved && said.contains("Keep the directory") && !said.contains("new id"),

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod access;
+mod backup_files;
 mod client;
 mod client_kinds;
 mod cluster;
@@ -14,6 +15,7 @@ mod exposure;
 mod failover;
 mod for_programs;
 mod ghosts;
+mod hanging_disks;
 mod healing;
 mod keyspace;
 mod kubernetes;
@@ -22,6 +24,7 @@ mod libraries;
 mod limits;
 mod links;
 mod load;
+mod local_reads;
 mod members;
 mod memory;
 mod messages;

@@ -162,27 +162,19 @@ fn a_terminal_refuses_neither_a_named_file_nor_a_redirected_output() {
 }
 
 #[test]
-fn on_a_terminal_a_restore_takes_the_dash_for_a_file() {
-    if !has("script", "bsdutils") {
-        return;
-    }
-    let cluster = node_with_a_key();
-    let (code, shown) = on_terminal(&cluster, "cp expected ./- && $Q restore - --overwrite");
-    assert!(code == Some(0) && shown.contains("Restored 1 key"), "{shown}");
-}
-
-#[test]
-fn a_restore_blames_the_terminal_only_for_a_dash_that_is_no_file() {
+fn a_restore_blames_the_terminal_only_for_a_dash_on_it() {
     if !has("script", "bsdutils") {
         return;
     }
     let cluster = Cluster::plan_founding("pipes", &[1]);
 
-    let (code, shown) = on_terminal(&cluster, "$Q restore -");
-    assert_eq!(code, Some(1), "{shown}");
-    assert!(shown.contains("input is a terminal") && shown.contains("ssh -t"), "{shown}");
+    for line in ["$Q restore -", "echo > ./-; $Q restore -"] {
+        let (code, shown) = on_terminal(&cluster, line);
+        assert_eq!(code, Some(1), "{shown}");
+        assert!(shown.contains("input is a terminal") && shown.contains("ssh -t"), "{shown}");
+    }
 
-    for line in ["$Q restore ./-", "echo | $Q restore -", "echo > ./-; $Q restore -"] {
+    for line in ["$Q restore ./-", "echo | $Q restore -"] {
         let (code, shown) = on_terminal(&cluster, line);
         assert!(code == Some(1) && !shown.contains("terminal"), "{line}: {shown}");
     }
@@ -224,8 +216,9 @@ fn an_error_of_another_file_does_not_name_tmpdir() {
 #[test]
 fn a_backup_replaces_an_ordinary_link_and_leaves_its_target() {
     let cluster = node_with_a_key();
-    let output = succeed(&cluster, "echo old > older; ln -s older latest; $Q backup latest");
+    Client::new(cluster.port(1)).insist("SET colour red");
+    let output = succeed(&cluster, "cp expected older; ln -s older latest; $Q backup latest");
     assert!(output.stdout.starts_with(b"Saved "));
-    assert_eq!(content(&cluster, "latest"), content(&cluster, "expected"));
-    assert_eq!(content(&cluster, "older"), b"old\n");
+    assert!(content(&cluster, "latest").windows(9).any(|it| it == b"colourred"));
+    assert_eq!(content(&cluster, "older"), content(&cluster, "expected"));
 }

@@ -37,6 +37,19 @@ fn a_command_for_another_cluster_does_nothing() {
 }
 
 #[test]
+fn a_node_forgets_a_member_only_if_the_operator_insists() {
+    let mut cluster = Cluster::found("remembering", &[1, 2]);
+    cluster.stop(1);
+    let mut forget = Command::new(QUORATE);
+    forget.args(["forget", "2", "--data", text(&cluster.directory(1))]);
+    let error = refusal(&mut forget);
+    assert!(error.contains("node 2 is a member") && error.contains("members replace 2"), "{error}");
+
+    let insisted = forget.arg("--even-if-writes-are-lost").output().expect("the program runs");
+    assert_eq!(insisted.stdout, b"Forgot node 2.\n");
+}
+
+#[test]
 fn a_restore_that_breaks_off_leaves_no_key() {
     let cluster = Cluster::found("interrupted", &[1]);
     let (mut client, file) = (Client::new(cluster.port(1)), cluster.folder.path().join("backup"));

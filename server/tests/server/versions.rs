@@ -1,6 +1,8 @@
 //! Nodes of two versions in one cluster. `.ci/rolling-upgrade` builds the last release's program, and names
 //! it in `QUORATE_PREVIOUS`.
 
+mod operating;
+
 use std::path::{Path, PathBuf};
 
 use crate::client::{Client, request};
