@@ -208,16 +208,11 @@
 //! | [`clock::Clock`] | [`clock::MonotonicClock`] | |
 
 mod client;
-#[doc(hidden)]
-mod deprecated;
 pub mod disk;
 mod driver;
-// These two were public in release 1.
-#[doc(hidden)]
-pub mod machine;
+mod machine;
 pub mod memory;
-#[doc(hidden)]
-pub mod node;
+mod node;
 mod peers;
 mod runtime;
 pub mod storage;
@@ -232,8 +227,6 @@ pub use client::handle::Handle;
 pub use client::member_change::{MemberChange, MemberError};
 pub use client::replica::{Replica, ReplicaError};
 pub use client::session::{Numbered, Session};
-#[doc(hidden)]
-pub use deprecated::*;
 pub use driver::control::Status;
 pub use driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 pub use driver::followers::{Follower, Replication};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use peak_alloc::PeakAlloc;
 use quorate::storage::{Content, Record};
-use quorate::tcp::codec::{VERSION, encode};
+use quorate::tcp::codec::encode;
 use quorate::tcp::{Arrivals, LinkState, NetLimits, Security, TcpTransport};
 use quorate::transport::{Packet, Transport};
 use quorate_spec::{Body, Entries, EntryId, Envelope, Index, Message, NodeId, Term};
@@ -25,6 +25,7 @@ mod settings;
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
+const PROTOCOL: u8 = 5;
 const MIB: usize = 1 << 20;
 const ME: NodeId = NodeId(1);
 /// The peers that send without end, and the peer that has one packet to send.
@@ -55,13 +56,17 @@ fn frame(from: u64, bytes: usize) -> Arc<[u8]> {
     let mut frame = Vec::new();
     encode(&packet(NodeId(from), bytes), 4 * MIB, &mut frame)
         .expect("the packet fits into a frame");
+    // A frame has the version of its connection, and its checksum covers that.
+    frame[2] = PROTOCOL;
+    let checksum = crc32c::crc32c(&[&frame[..8], &frame[12..]].concat());
+    frame[8..12].copy_from_slice(&checksum.to_le_bytes());
     frame.into()
 }
 
 /// A connection from this node, with a handshake written by hand.
 async fn connect(to: &TcpTransport, from: u64) -> TcpStream {
     let mut hello = b"QUORATE\n".to_vec();
-    hello.extend([0, VERSION, VERSION, 0, 0, 0]);
+    hello.extend([0, PROTOCOL, PROTOCOL, 0, 0, 0]);
     for number in [from, 77, 0, ME.0] {
         hello.extend(number.to_le_bytes());
     }

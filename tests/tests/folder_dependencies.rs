@@ -107,8 +107,6 @@ fn read(file: &Path, folder: &Path, module: &[String], imports: &mut Imports) {
     for item in &parsed.items {
         match item {
             Item::Mod(inner) if is_for_tests(&inner.attrs) => {}
-            // Old names of items in all folders.
-            Item::Mod(inner) if inner.ident == "deprecated" => {}
             Item::Use(import) if is_for_tests(&import.attrs) => {}
             Item::Mod(inner) if inner.content.is_none() => {
                 let name = inner.ident.to_string();

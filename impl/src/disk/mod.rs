@@ -56,8 +56,6 @@ pub use self::error::OpenError;
 pub use self::identity::DirectoryIdentity;
 pub use self::remains::has_member;
 pub use self::small_files::forget;
-#[doc(hidden)]
-pub use crate::deprecated::in_disk::*;
 pub use crate::peers::{DirectoryId, Register};
 
 use self::device::Folder;

@@ -115,10 +115,7 @@ impl<H: NodeHost> Driver<H> {
 
         let to = sent.envelope.to;
         let mut message = lost_snapshot::copy(copy);
-        // Release 4 gets its own form, without the sender's term. It could credit that term to an earlier run.
-        if self.snapshots.request_of(to).is_some_and(|lack| lack.term.is_some()) {
-            message.term = sent.envelope.term;
-        }
+        message.term = sent.envelope.term;
         self.send_snapshot(Outgoing { needs: sent.needs, to, message }, snapshot);
     }
 

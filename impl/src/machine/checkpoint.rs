@@ -20,7 +20,7 @@ const FORMAT: u64 = u64::from_le_bytes(*b"QCHECKP1");
 const OWNER: u64 = u64::from_le_bytes(*b"QOWNER 1");
 
 /// Begins each refusal of a store that has another owner.
-pub(crate) const WRONG_STORE: &str = "the state machine has the wrong store";
+const WRONG_STORE: &str = "the state machine has the wrong store";
 const DAMAGED: &str = "the store's checkpoint is damaged, or a newer version wrote it";
 
 /// What a checkpoint says beside the sessions.

@@ -13,6 +13,7 @@ use quorate_spec::{EntryId, Index, Log};
 
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::{StoreCheckpoint, StoreStage};
+use crate::machine::resume_error::ResumeError;
 use crate::machine::sessions::Sessions;
 use crate::storage::record::MachineState;
 use crate::storage::state::{STUB, StateBytes};
@@ -107,7 +108,7 @@ impl<M: StateMachine> Sessions<M> {
         &mut self,
         log: &Log,
         snapshot: Option<StateBytes>,
-    ) -> Result<EntryId, String> {
+    ) -> Result<EntryId, ResumeError> {
         let base = log.base();
         let real_snapshot = snapshot.as_ref().filter(|it| !it.is_stub());
         if real_snapshot.is_none()
@@ -129,17 +130,19 @@ impl<M: StateMachine> Sessions<M> {
         if let Some(checkpoint) = checkpoint
             && checkpoint.last.index >= base.index
         {
-            return self.resume_from_store(checkpoint, log);
+            return Ok(self.resume_from_store(checkpoint, log)?);
         }
 
         // The machine is behind the log, so only the snapshot can fill the gap.
         match snapshot {
-            Some(snapshot) if snapshot.is_stub() && self.is_durable() => Err(format!(
-                "the state machine's store ends with entry {}, but it had committed entry {}, and the log \
+            Some(snapshot) if snapshot.is_stub() && self.is_durable() => {
+                Err(ResumeError::Failed(format!(
+                    "the state machine's store ends with entry {}, but it had committed entry {}, and the log \
                  was compacted up to there. The store was lost or replaced, or its `commit` does not sync",
-                checkpoint.map_or(Index::ZERO, |it| it.last.index),
-                base.index
-            )),
+                    checkpoint.map_or(Index::ZERO, |it| it.last.index),
+                    base.index
+                )))
+            }
             Some(snapshot) => self.resume_from(base, &snapshot),
             None => Ok(base),
         }
@@ -175,10 +178,15 @@ impl<M: StateMachine> Sessions<M> {
     }
 
     /// Restores the snapshot up to `last`.
-    fn resume_from(&mut self, last: EntryId, snapshot: &StateBytes) -> Result<EntryId, String> {
+    fn resume_from(
+        &mut self,
+        last: EntryId,
+        snapshot: &StateBytes,
+    ) -> Result<EntryId, ResumeError> {
         self.save_replaced_state(|| ())?;
-        self.restore(snapshot.reader()).map_err(|error| error.to_string())?;
-        self.commit_restored(last).map(|()| last)
+        self.restore(snapshot.reader())?;
+        self.commit_restored(last)?;
+        Ok(last)
     }
 
     /// Loads the store's checkpoint, and refuses another directory's checkpoint. `restorable` is the last entry of
@@ -186,7 +194,7 @@ impl<M: StateMachine> Sessions<M> {
     fn own_checkpoint(
         &mut self,
         restorable: Option<EntryId>,
-    ) -> Result<Option<StoreCheckpoint>, String> {
+    ) -> Result<Option<StoreCheckpoint>, ResumeError> {
         let Some(checkpoint) = self.load_checkpoint()? else { return Ok(None) };
         let Some((own, found)) = self.owner.zip(checkpoint.owner) else {
             return Ok(Some(checkpoint));
@@ -201,7 +209,7 @@ impl<M: StateMachine> Sessions<M> {
             Ok(()) => Ok(Some(checkpoint)),
             // This counts as no checkpoint, so the snapshot is restored again.
             Err(_) if is_from_snapshot => Ok(None),
-            Err(refusal) => Err(refusal),
+            Err(refusal) => Err(ResumeError::WrongStore(refusal)),
         }
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod level;
 pub(crate) mod outcomes;
 pub(crate) mod pending;
 pub(crate) mod replaced_state;
+pub(crate) mod resume_error;
 pub(crate) mod schedule;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;

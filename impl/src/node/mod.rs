@@ -24,11 +24,11 @@ use crate::driver::reads::forget_leader;
 use crate::driver::{Drive, Driver};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
-use crate::machine::checkpoint::{StoreOwner, StoreStage, WRONG_STORE};
+use crate::machine::checkpoint::{StoreOwner, StoreStage};
 use crate::machine::level::ClusterLevel;
 use crate::machine::replaced_state::ReplacedState;
+use crate::machine::resume_error::ResumeError;
 use crate::machine::sessions::Sessions;
-use crate::machine::typed::encoding::OTHER_TYPE;
 use crate::node::builder::Builder;
 use crate::node::client_ends::MachineEnds;
 use crate::node::parts::{NodeParts, ResumedMachine};
@@ -61,6 +61,17 @@ pub enum StartError {
         .0.index
     )]
     StateMissing(EntryId),
+    /// The state machine's store belongs to another node, directory or cluster.
+    #[error("{0}")]
+    WrongStore(String),
+    /// The snapshot is intact, but the type of a typed value cannot read all of it.
+    #[error("cannot restore the snapshot up to entry {}: {why}", .last.index)]
+    OtherType {
+        /// The last entry that the snapshot covers.
+        last: EntryId,
+        /// What does not fit.
+        why: String,
+    },
     /// The state machine cannot read the snapshot from which it should start, or its own store does not
     /// fit the log.
     #[error("{}", not_restored(.last.index, .why))]
@@ -72,13 +83,19 @@ pub enum StartError {
     },
 }
 
+impl StartError {
+    fn of_resume(last: EntryId, error: ResumeError) -> StartError {
+        match error {
+            ResumeError::WrongStore(why) => StartError::WrongStore(why),
+            ResumeError::OtherType(why) => StartError::OtherType { last, why },
+            ResumeError::Failed(why) => StartError::NotRestored { last, why },
+        }
+    }
+}
+
 fn not_restored(last: Index, why: &str) -> String {
     match last {
-        _ if why.starts_with(WRONG_STORE) => why.to_owned(),
         Index::ZERO => format!("the state machine cannot start: {why}"),
-        _ if why.starts_with(OTHER_TYPE) => {
-            format!("cannot restore the snapshot up to entry {last}: {why}")
-        }
         _ => format!(
             "cannot restore the snapshot up to entry {last}: {why}. Keep the directory, and check the \
              paths, the mounts, the permissions and the program's version. {REPLACE}. {RECOVER}"
@@ -102,6 +119,7 @@ impl Builder {
     /// * [`StartError::Params`] if [`Params::validate`](quorate_spec::Params::validate) fails.
     /// * [`StartError::Limits`] if [`Limits::validate`](crate::Limits::validate) fails.
     /// * [`StartError::ClockStops`] if the clock is unsuitable for a lease.
+    /// * [`StartError::WrongStore`] and [`StartError::OtherType`] if the stored state is not this node's or this type's.
     /// * [`StartError::StateMissing`] and [`StartError::NotRestored`] if the storage is damaged or
     ///   belongs to another state machine. If only the snapshot of a [`DiskStorage`](crate::disk::DiskStorage) is
     ///   damaged, a node with other members starts, and asks them for a snapshot.
@@ -262,7 +280,11 @@ fn accept_lost_snapshot(
 ) -> Result<(), StartError> {
     let last = node.log().base();
     let why = match error {
-        Some(StartError::NotRestored { why, .. }) => why,
+        Some(
+            StartError::NotRestored { why, .. }
+            | StartError::OtherType { why, .. }
+            | StartError::WrongStore(why),
+        ) => why,
         _ => "a part of it is damaged, and the state machine has ignored that".to_owned(),
     };
 
@@ -294,7 +316,7 @@ fn resume<M: StateMachine>(
         snapshot = Some(state.bytes);
     }
 
-    machine.resume(log, snapshot).map_err(|why| StartError::NotRestored { last, why })
+    machine.resume(log, snapshot).map_err(|error| StartError::of_resume(last, error))
 }
 
 impl RunningNode {

@@ -139,7 +139,7 @@ impl Salvage {
         }
 
         let resumed = machine.resume(log, snapshot);
-        let mut done = resumed.map_err(|why| StartError::NotRestored { last: log.base(), why })?;
+        let mut done = resumed.map_err(|error| StartError::of_resume(log.base(), error))?;
         while done.index < log.last().index {
             if caller.is_closed() {
                 let why = "the call was cancelled".to_owned();

@@ -168,25 +168,22 @@ impl AddressBook {
         !peer_has_met_it && !self.addresses(id).is_empty()
     }
 
-    /// An attempt to connect has ended, or a connection. `Ok` says whether the node will introduce itself.
-    pub(crate) fn attempted(&self, id: NodeId, address: &str, outcome: Result<bool, String>) {
+    /// An attempt to connect has ended, or a connection.
+    pub(crate) fn attempted(&self, id: NodeId, address: &str, outcome: Result<(), String>) {
         self.change(|BookState { routes, attempts, .. }| {
-            if outcome == Ok(true) {
+            if outcome.is_ok() {
                 routes.reached(id, address);
             }
-            attempts.insert(id, (address.to_owned(), outcome.map(drop)));
+            attempts.insert(id, (address.to_owned(), outcome));
         });
     }
 
     /// The node has a connection to this one, until the returned value is dropped.
-    pub(crate) fn hear(&self, id: NodeId, introduces_itself: bool) -> Hearing {
+    pub(crate) fn hear(&self, id: NodeId) -> Hearing {
         self.change(|state| {
             state.routes.heard.insert(id, None);
-            if !introduces_itself {
-                state.agreement.set(id, None);
-            }
         });
-        self.admit(AdmissionEvent::Connected { peer: id, introduces_itself });
+        self.admit(AdmissionEvent::Connected { peer: id });
         Hearing { book: self.clone(), id }
     }
 

@@ -10,8 +10,6 @@ use super::files::sealed;
 use super::settings::{Settings, Timing};
 use super::testimony::Testimony;
 
-/// The first version of the protocol with introductions.
-pub(crate) const FIRST_VERSION: u8 = 5;
 /// The most nodes whose addresses a node learns.
 pub(super) const MOST_NODES: usize = 1024;
 /// The most bytes of an address: a name in DNS and a port.

@@ -70,7 +70,7 @@ fn a_move_beats_the_list_and_an_older_report() {
 #[test]
 fn a_listed_address_that_has_worked_is_not_bypassed_until_the_node_moves() {
     let (book, _list) = book(&[(PEER, "proxy:1")]);
-    book.attempted(PEER, "proxy:1", Ok(true));
+    book.attempted(PEER, "proxy:1", Ok(()));
     tell(&book, PEER, PEER, at(0, "behind:1"));
     assert_eq!(book.addresses(PEER), ["proxy:1"]);
     tell(&book, PEER, PEER, at(1, "new:1"));
@@ -92,7 +92,7 @@ fn the_program_overrules_what_was_announced() {
 fn a_node_that_has_lost_count_of_its_moves_is_found_and_counts_on() {
     let (peer, _list) = book(&[]);
     tell(&peer, OTHER, PEER, at(5, "old:1"));
-    let _hearing = peer.hear(PEER, true);
+    let _hearing = peer.hear(PEER);
     tell(&peer, PEER, PEER, at(0, "new:1"));
     assert_eq!(peer.addresses(PEER), ["new:1"]);
 
@@ -136,7 +136,7 @@ fn only_the_known_directory_moves_a_node() {
 fn a_stranger_is_answered_while_it_is_heard_and_never_displaces_a_member() {
     let ((book, _list), stranger) = (book(&[]), NodeId(9));
     tell(&book, PEER, PEER, at(0, "member:1"));
-    let hearing = book.hear(stranger, true);
+    let hearing = book.hear(stranger);
     tell(&book, stranger, stranger, at(0, "stranger:1"));
     assert_eq!(book.wanted().into_keys().collect::<Vec<_>>(), [PEER, stranger]);
     assert!(!book.introduction().nodes.contains_key(&stranger));
@@ -158,7 +158,7 @@ fn a_removed_node_seeks_former_members_only_while_they_are_few() {
     (11..700).for_each(|id| tell(&book, PEER, NodeId(id), at(0, "former:1")));
     assert_eq!(wanted(), [2]);
     // A leader that adds the node again connects to it.
-    let _hearing = book.hear(NodeId(10), true);
+    let _hearing = book.hear(NodeId(10));
     assert_eq!(wanted(), [2, 10]);
 }
 
@@ -392,14 +392,4 @@ fn the_evidence_keeps_its_form_and_counts_only_for_the_run_in_the_history() {
     let bytes = [&[0; 11][..], &[10, 1, 0, 0, 0], &kept, &[1, 4, 9, 1, 2, 7, 8, 6], &kept];
     assert_eq!(said.to_bytes(), bytes.concat());
     assert_eq!(Introduction::from_bytes(&bytes.concat()), Some(said));
-}
-
-#[test]
-fn entries_that_release_4_reports_without_a_durable_term_are_no_evidence() {
-    let (book, _list) = book(&[]);
-    let kept = Watermark { term: Term(0), index: Index(9) };
-    for run in [NodeRun { kept, ..run(1, 0, 0) }, run(2, 5, 5)] {
-        testify(&book, Testimony { run, ..Testimony::default() });
-    }
-    assert!(book.standing().old_copies.is_empty());
 }

@@ -17,8 +17,6 @@ use tokio::sync::watch;
 pub use self::chunks::ChunkStore;
 pub use self::record::{Content, MachineState, Payload, Record};
 pub use self::state::StateBytes;
-#[doc(hidden)]
-pub use crate::deprecated::in_storage::*;
 pub use crate::telemetry::syncs::Syncs;
 
 /// The disk of one running node. A restarted node opens it again. After that, no write that an

@@ -24,12 +24,12 @@ use super::wire_error::WireError;
 use crate::storage::record::{Content, Record};
 use crate::transport::Packet;
 
-/// The version of the frames of [`encode`] and [`decode`], and the oldest version of the protocol that
-/// this node speaks.
+/// The version of the frames of [`encode`] and [`decode`].
 pub const VERSION: u8 = 3;
+/// The oldest version of the protocol that this node accepts in a handshake.
+pub(crate) const OLDEST_VERSION: u8 = 5;
 /// The newest version of the protocol that this node speaks. A connection uses the newest one that both
-/// nodes know. Version 4 adds the letter that asks for a node's level. Version 5 adds introductions, and the
-/// letters that pass on a change of the members and name the entry of a forwarded command.
+/// nodes know.
 pub(crate) const NEWEST_VERSION: u8 = 5;
 
 /// The kind of a record, without its bytes.

@@ -20,7 +20,7 @@ use crate::peers::founding::DirectoryMatch;
 const REMINDER: Duration = Duration::from_secs(30);
 
 /// Reads the offer that may follow a refusal of this node's fingerprint. Returns whether this node has borrowed
-/// the peer's state. Releases before 5 send no offer.
+/// the peer's state.
 pub(crate) async fn takes_offer(
     shared: &TransportState,
     peer: &Identity,
@@ -50,7 +50,7 @@ pub(crate) async fn takes_offer(
     Ok(is_taken)
 }
 
-/// Follows a late founder's refusal, with the founders' directories and a checksum. Releases before 5 discard it.
+/// Follows a late founder's refusal, with the founders' directories and a checksum.
 const BEGUN: &[u8; 8] = b"QBEGUN 1";
 
 fn begun_bytes(directories: &[Option<DirectoryId>]) -> Vec<u8> {

@@ -19,7 +19,7 @@ use quorate_spec::NodeId;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::codec::{NEWEST_VERSION, VERSION};
+use super::codec::{NEWEST_VERSION, OLDEST_VERSION};
 use super::fault::Fault;
 use super::identity::{ClusterId, Identity, Incarnation};
 use super::wire_error::WireError;
@@ -189,7 +189,7 @@ pub(crate) struct Greeting {
 
 impl Greeting {
     pub(crate) fn new(sender: &Identity, to: NodeId, purpose: Purpose) -> Greeting {
-        let versions = (VERSION, NEWEST_VERSION);
+        let versions = (OLDEST_VERSION, NEWEST_VERSION);
         Greeting { verdict: None, versions, purpose, sender: sender.clone(), to }
     }
 
@@ -206,7 +206,7 @@ impl Greeting {
             return Err(Objection::SameNode);
         }
 
-        let oldest = self.versions.0.max(VERSION);
+        let oldest = self.versions.0.max(OLDEST_VERSION);
         let newest = self.versions.1.min(NEWEST_VERSION);
         if oldest > newest || self.purpose == Purpose::Unknown {
             return Err(Objection::Version);
@@ -331,15 +331,18 @@ mod tests {
         let me = identity("a", 2);
         let hello = Greeting::new(&identity("a", 1), NodeId(2), Purpose::Messages);
         assert_eq!(hello.judge(&me), Ok(NEWEST_VERSION));
-        let older = Greeting { versions: (3, 3), ..hello.clone() };
-        assert_eq!(older.judge(&me), Ok(3));
+        let of_release_16 = Greeting { versions: (3, 5), ..hello.clone() };
+        assert_eq!(of_release_16.judge(&me), Ok(5));
+        let older = Greeting { versions: (3, 4), ..hello.clone() };
+        assert_eq!(older.judge(&me), Err(Objection::Version));
         assert_eq!(hello.judge(&identity("b", 2)), Err(Objection::ForeignCluster));
         assert_eq!(hello.judge(&identity("a", 3)), Err(Objection::WrongNode));
         let mine = Greeting { sender: me.clone(), ..hello.clone() };
         assert_eq!(mine.judge(&me), Err(Objection::SameNode));
-        let later = Greeting { versions: (NEWEST_VERSION + 1, VERSION + 4), ..hello.clone() };
+        let later =
+            Greeting { versions: (NEWEST_VERSION + 1, NEWEST_VERSION + 2), ..hello.clone() };
         assert_eq!(later.judge(&me), Err(Objection::Version));
-        let both = Greeting { versions: (0, VERSION + 4), ..hello };
+        let both = Greeting { versions: (0, NEWEST_VERSION + 2), ..hello };
         assert_eq!(both.judge(&me), Ok(NEWEST_VERSION));
     }
 

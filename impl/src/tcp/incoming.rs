@@ -29,7 +29,7 @@ use super::snapshot;
 use super::tls::{self, Security};
 use super::trouble::TroubleKind;
 use super::wire_error::WireError;
-use crate::peers::introduction::{FIRST_VERSION, Locations};
+use crate::peers::introduction::Locations;
 use crate::transport::inbox;
 
 /// A node that has passed the handshake.
@@ -182,7 +182,7 @@ async fn refuse<T>(
     Err(Fault::TurnedAway(objection))
 }
 
-/// Refuses the connection, with the reason. Releases before 5 do not read the offer.
+/// Refuses the connection, with the reason.
 async fn send_objection(
     mut stream: impl Duplex,
     answer: Greeting,
@@ -222,7 +222,7 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
         match purpose {
             Purpose::Messages => {
                 announce(shared, &greeting, from);
-                let _hearing = shared.book.hear(id, version >= FIRST_VERSION);
+                let _hearing = shared.book.hear(id);
                 let (reader, writer) = tokio::io::split(stream);
                 let frames = FrameReader::new(reader, version, limit, patience);
                 with_pongs(&shared.limits, version, writer, receive_packets(shared, frames, id))

@@ -11,7 +11,7 @@ use super::frame::{self, FrameKind};
 use super::peer_verification::{note, take_introduction};
 use super::shared::TransportState;
 use super::wire_error::WireError;
-use crate::peers::introduction::{FIRST_VERSION, Introduction, Locations};
+use crate::peers::introduction::{Introduction, Locations};
 
 /// The time between two saves of the peers' watermarks, which rise with every write.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(2);
@@ -24,9 +24,9 @@ pub(crate) struct Introducer {
 }
 
 impl Introducer {
-    /// Appends this node's introduction, unless the peer has it or cannot read it.
+    /// Appends this node's introduction, unless the peer has it.
     pub(crate) fn put(&mut self, shared: &TransportState, version: u8, buffer: &mut Vec<u8>) {
-        if version < FIRST_VERSION || !shared.book.has_changed(&mut self.changes) {
+        if !shared.book.has_changed(&mut self.changes) {
             return;
         }
 

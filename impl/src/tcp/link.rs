@@ -15,7 +15,6 @@ use super::peer_verification::take_answer;
 use super::shared::{Stream, TransportState};
 use super::tls::Security;
 use crate::peers::DirectoryId;
-use crate::peers::introduction::FIRST_VERSION;
 
 /// A connection after the handshake.
 pub(crate) struct PeerConnection {
@@ -54,7 +53,7 @@ pub(crate) async fn open(
             Err(error) => Err(Fault::Unreachable { address: address.clone(), error }),
         };
         if is_first {
-            let outcome = greeted.as_ref().map(|link| link.version >= FIRST_VERSION);
+            let outcome = greeted.as_ref().map(drop);
             shared.book.attempted(peer.id, &address, outcome.map_err(Fault::to_string));
         }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorate_spec::{Body, Envelope, NodeId};
 
-pub use self::inbox::{Inbox, InboxSender, NotTaken, Weighed, inbox};
+pub use self::inbox::{Inbox, InboxSender, Level, NotTaken, Weighed, inbox};
 use crate::peers::AddressBook;
 use crate::storage::record::{Payload, Record};
 use crate::storage::state::StateBytes;

@@ -14,8 +14,6 @@
 
 mod backend;
 mod counted;
-#[doc(hidden)]
-mod deprecated;
 pub mod group;
 mod places;
 mod primitives;
@@ -31,8 +29,7 @@ pub use places::{LogChange, RecordPlace, RecordPlaces};
 pub use promises::{KeepsPromises, Promises};
 pub use published::{Published, SharedNumber};
 pub use queue::{QueueState, Receiver, Sender, queue};
-// A release promises what rustdoc sees, even if it is hidden.
-#[cfg(not(doc))]
-pub use value_lock::ValueLock;
 #[doc(hidden)]
-pub use {counted::CountedValue, deprecated::*, saved::SavedValue, shared_files::SharedFiles};
+pub use {
+    counted::CountedValue, saved::SavedValue, shared_files::SharedFiles, value_lock::ValueLock,
+};

@@ -11,7 +11,6 @@ mod letters;
 mod nodes;
 mod pem;
 mod proxy;
-mod released;
 mod revocation;
 mod rig;
 #[path = "../common/tcp.rs"]

@@ -13,11 +13,12 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::rig::{End, cluster, eventually, options, packet, pair, soon};
-use quorate::tcp::codec::VERSION;
 use quorate::tcp::{ClusterId, NetLimits, Security, TcpOptions};
 
 /// The oldest and the newest version of the protocol that a current node speaks.
-pub(crate) const VERSIONS: (u8, u8) = (VERSION, VERSION);
+const PROTOCOL: u8 = 5;
+/// What release 16 offers.
+pub(crate) const VERSIONS: (u8, u8) = (3, PROTOCOL);
 
 /// A greeting, written by hand from its specification.
 pub(crate) fn hello(from: u64, to: u64) -> Vec<u8> {
@@ -96,6 +97,8 @@ async fn only_peers_without_a_common_protocol_version_are_refused() {
     let later = greeting(cluster().as_str(), (8, 9), (3, 88), 1);
     assert_eq!(verdict(&say(&one, &later).await), Some(4));
     one.turned_away(|fault| *fault == Fault::TurnedAway(Objection::Version)).await;
+    let earlier = greeting(cluster().as_str(), (3, 4), (3, 88), 1);
+    assert_eq!(verdict(&say(&one, &earlier).await), Some(4));
     // A later version may open connections for purposes that this version does not know.
     let mut other_purpose = greeting(cluster().as_str(), (1, 9), (3, 88), 1);
     other_purpose.truncate(110);
@@ -143,6 +146,10 @@ async fn as_three(one: &End, bytes: &[u8]) -> Fault {
 fn frame(packet: &Packet) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode(packet, 1 << 20, &mut bytes).expect("the packet fits into a frame");
+    // A frame has the version of its connection, and its checksum covers that.
+    bytes[2] = PROTOCOL;
+    let checksum = crc32c::crc32c(&[&bytes[..8], &bytes[12..]].concat());
+    bytes[8..12].copy_from_slice(&checksum.to_le_bytes());
     bytes
 }
 
@@ -158,7 +165,7 @@ async fn a_node_sends_pongs_while_a_packet_is_still_arriving() {
     stream.write_all(&bytes).await.expect("the node reads");
     let mut answer = [0; 114 + 4];
     soon("a pong arrives", stream.read_exact(&mut answer)).await.expect("the connection is open");
-    assert_eq!(answer[114..], [b'Q', b'f', VERSION, 3]);
+    assert_eq!(answer[114..], [b'Q', b'f', PROTOCOL, 3]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

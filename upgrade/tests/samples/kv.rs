@@ -1,7 +1,7 @@
 //! A replicated key-value store of three processes, open to everyone who reaches them.
 
-use quorate::net::{Addresses, ClusterId, Security};
-use quorate::{Begin, Command, Handle, Node, ReadLevel, Response, Site, StateMachine};
+use quorate::tcp::{Addresses, ClusterId, Security};
+use quorate::{Begin, Command, Handle, ReadLevel, Response, Site, StateMachine, TcpNode};
 use quorate_spec::NodeId;
 use std::convert::Infallible;
 use std::io::{self, Read, Write};
@@ -63,7 +63,7 @@ pub(crate) async fn run(args: &[String]) -> Result<Infallible, Box<dyn std::erro
     let listener = bound.map_err(|it| format!("the address for clients, {clients}: {it}"))?;
     let (cluster, directory, store) = (ClusterId::new("kv")?, directory.into(), Store::default());
     let site = Site { cluster, directory, listen, peers, security: Security::Open, begin };
-    let node = Node::open(id, site, store.clone()).await?;
+    let node = TcpNode::open(id, site, store.clone()).await?;
     println!("node {id} runs: set KEY VALUE, get KEY and del KEY on {clients}");
     loop {
         let serve = |client| serve(node.handle().clone(), store.clone(), client);

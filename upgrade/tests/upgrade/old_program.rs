@@ -1,4 +1,4 @@
-//! The `kv` example of release 1, built against this version, reads what it wrote in release 1.
+//! The `kv` example of release 1, ported to this version, reads what it wrote in release 1.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use crate::patience::{PATIENCE, eventually};
 use crate::rig::{unpack, upgrade_all};
 
-#[allow(deprecated, dead_code, reason = "the file is a copy, and stays unchanged")]
+#[allow(dead_code, reason = "the file is a whole program")]
 #[path = "../samples/kv.rs"]
 mod kv;
 

@@ -12,7 +12,7 @@ use quorate_spec::{
     AddedBody, AddedEnvelope, AddedInput, Duration, EntryId, Index, Input, Instant, Node, NodeId,
     Sound, Term,
 };
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::stored::StoredSnapshots;
 use super::{Facts, PATIENCE, Retry, SnapshotAction, Snapshots};
@@ -28,13 +28,9 @@ pub(crate) struct Lack {
     pub(super) last: Index,
     /// Differs with each start of the node. What a helper has sent to an earlier one is of no use.
     pub(crate) life: u64,
-    /// A term in which the node knew `lost` to be committed. Release 4 neither sends nor reads it.
-    #[serde(deserialize_with = "if_present")]
+    /// A term in which the node knew `lost` to be committed. Every node sends one, and the option keeps the
+    /// form on the wire.
     pub(crate) term: Option<Term>,
-}
-
-fn if_present<'a, D: Deserializer<'a>>(rest: D) -> Result<Option<Term>, D::Error> {
-    Option::deserialize(rest).or(Ok(None))
 }
 
 /// Each map has at most one entry for each member.
@@ -147,7 +143,7 @@ impl PeerSnapshots {
         if lack.lost.index <= node.commit_index() {
             return None;
         }
-        let term = lack.term.unwrap_or(lack.lost.term);
+        let term = lack.term?;
         let body = AddedBody::SnapshotLost(lack.lost);
         let news = AddedInput::Receive(AddedEnvelope { from: peer, to: node.id(), term, body });
         Some(SnapshotAction::Step(news.into()))
@@ -373,14 +369,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn release_4_reads_a_request_and_its_own_have_no_term() -> postcard::Result<()> {
+    fn a_request_keeps_its_bytes() -> postcard::Result<()> {
         let (lost, last, life) = (EntryId { term: Term(2), index: Index(3) }, Index(4), 5_u64);
         let lack = Lack { lost, last, life, term: Some(Term(6)) };
-        let (new, old) =
-            (postcard::to_allocvec(&lack)?, postcard::to_allocvec(&(lost, last, life))?);
-        assert_eq!(postcard::from_bytes(&new), Ok(lack));
-        assert_eq!(postcard::from_bytes(&new), Ok((lost, last, life)));
-        assert_eq!(postcard::from_bytes(&old), Ok(Lack { term: None, ..lack }));
+        assert_eq!(postcard::to_allocvec(&lack)?, [2, 3, 4, 5, 1, 6]);
+        assert_eq!(postcard::from_bytes(&[2, 3, 4, 5, 1, 6]), Ok(lack));
         Ok(())
     }
 }

@@ -88,7 +88,6 @@ pub(crate) enum AdmissionEvent<'a> {
     /// A peer's connection for packets begins.
     Connected {
         peer: NodeId,
-        introduces_itself: bool,
     },
     /// `is_named` if the program or the configuration names the peer.
     Introduced {
@@ -172,9 +171,7 @@ impl Admission {
             AdmissionEvent::Recorded(records) => self.recorded(records, notices),
             AdmissionEvent::Started(node, number) => self.started(node, number, notices),
             AdmissionEvent::Members(members) => self.set_members(members),
-            AdmissionEvent::Connected { peer, introduces_itself } => {
-                self.connect(peer, introduces_itself);
-            }
+            AdmissionEvent::Connected { peer } => self.connect(peer),
             AdmissionEvent::Disconnected { peer, is_named } => self.disconnect(peer, is_named),
             AdmissionEvent::Stepped(node) => self.stepped(node),
             AdmissionEvent::Readmitted => self.readmit(),
@@ -195,12 +192,9 @@ impl Admission {
         self.members = Some(members.clone());
     }
 
-    fn connect(&mut self, peer: NodeId, introduces_itself: bool) {
+    fn connect(&mut self, peer: NodeId) {
         self.connected.insert(peer);
         self.emptied.remove(&peer);
-        if !introduces_itself {
-            self.speakers.remove(&peer);
-        }
     }
 
     fn disconnect(&mut self, peer: NodeId, is_named: bool) {

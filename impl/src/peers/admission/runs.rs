@@ -121,8 +121,6 @@ impl Admission {
             mark.earlier_run = mark.run;
             mark.run = number;
         }
-        // Release 4 also reports entries while its term is not durable: see `Kept::by`.
-        let kept = if kept.term.0 == 0 { Watermark::default() } else { kept };
         mark.kept = mark.kept.raised_to(evidence.map_or(kept.into(), |it| it.kept));
         self.old_runs.entry(peer).and_modify(|old| old.has_original = true);
 

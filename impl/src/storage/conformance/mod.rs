@@ -46,8 +46,6 @@ pub use self::laws::Law;
 #[cfg(all(test, feature = "optimised"))]
 pub(crate) use self::script::random;
 pub use self::script::{Contents, Script, ScriptAction};
-#[doc(hidden)]
-pub use crate::deprecated::in_storage_conformance::*;
 
 /// A disk that can lose its power, for testing the storage on it.
 pub trait CrashingDisk {

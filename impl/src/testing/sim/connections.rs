@@ -146,12 +146,10 @@ impl Links {
             return;
         };
         let connected = handshake(caller, callee, Purpose::Messages);
-        caller.attempted(to, &self.address(to), connected.map(|()| true).ok_or_else(String::new));
+        caller.attempted(to, &self.address(to), connected.ok_or_else(String::new));
         if connected.is_some() {
-            self.open.insert(
-                (from, to),
-                Connection { _hearing: callee.hear(from, true), said: (None, 0) },
-            );
+            self.open
+                .insert((from, to), Connection { _hearing: callee.hear(from), said: (None, 0) });
         }
     }
 

@@ -46,8 +46,6 @@ const LONGEST_ADDED: usize = 1 << 16;
 /// Whether a node that speaks this version of the protocol can read the letter.
 pub(crate) fn is_readable_in(version: u8, letter: &[u8]) -> bool {
     match letter.first() {
-        Some(&ASK_LEVEL) => version >= 4,
-        Some(&(LOGGED | ERRAND)) => version >= 5,
         // A program may send letters of its own, with any bytes.
         Some(&ADDED) if Letter::from_bytes(letter).is_some() => {
             number(&letter[1..]).is_none_or(|(first, _)| u64::from(version) >= first)
@@ -244,11 +242,11 @@ mod tests {
     fn an_added_message_goes_only_to_peers_that_know_it() {
         let mut bytes = added(AddedBody::RemovalInquiry).to_bytes().to_vec();
         let readers =
-            |bytes: &[u8]| Vec::from_iter((3..=7).filter(|it| is_readable_in(*it, bytes)));
+            |bytes: &[u8]| Vec::from_iter((5..=7).filter(|it| is_readable_in(*it, bytes)));
         assert!(readers(&bytes).is_empty(), "it travels as a packet");
         bytes[1..9].copy_from_slice(&6_u64.to_le_bytes());
         assert_eq!(readers(&bytes), [6, 7]);
-        assert_eq!(readers(b"\na letter of a program"), [3, 4, 5, 6, 7]);
+        assert_eq!(readers(b"\na letter of a program"), [5, 6, 7]);
     }
 
     #[test]

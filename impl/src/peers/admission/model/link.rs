@@ -139,20 +139,14 @@ impl Link<'_> {
         let [is_old, is_told] =
             [self.can_know(self.to, self.from), self.can_know(self.from, self.to)];
         let is_witnessed = self.is_witnessed();
-        let Link { from, to, scenario, .. } = self;
-        let (peer, mut said) = (from.id(), from.introduction());
-        if scenario.is_release_4 {
-            said.testimony.iter_mut().for_each(|it| it.evidence = None);
-        }
-        to.admit(AdmissionEvent::Connected { peer, introduces_itself: true });
+        let Link { from, to, .. } = self;
+        let (peer, said) = (from.id(), from.introduction());
+        to.admit(AdmissionEvent::Connected { peer });
         let ruling = to.admit(AdmissionEvent::Introduced { peer, said: &said, is_named: true });
         let is_accused = to.admission.is_old_copy(peer);
         to.show(HEALTHY_IS_ADMITTED, from.is_healthy() && (is_accused || ruling != Ruling::Accept));
         to.show(OLD_COPY_IS_REFUSED, is_old && (!is_accused || ruling == Ruling::Accept));
-        // Release 4 needs a verdict on this very run.
-        let is_judged =
-            from.admission.old_runs.get(&SUSPECT).is_some_and(|it| it.number == to.process);
-        if is_told && (is_judged || !scenario.is_release_4) {
+        if is_told {
             to.disk.origin = Origin::ToldCopy;
         }
         if is_accused {
@@ -177,10 +171,7 @@ impl Link<'_> {
     /// Whether the witness has seen something that the copy lacked at its start.
     fn can_know(&self, witness: &Server, copy: &Server) -> bool {
         let (knows, state, log) = (&witness.knows, copy.at_start.hard_state, &copy.at_start.log);
-        let lacks = match self.scenario.is_release_4 {
-            true => state.current_term < knows.vote.0 || log.last().index < knows.entry.index,
-            false => (state.current_term, state.voted_for) < knows.vote || !log.covers(knows.entry),
-        };
+        let lacks = (state.current_term, state.voted_for) < knows.vote || !log.covers(knows.entry);
         copy.disk.origin == Origin::Copy && copy.process != knows.process && lacks
     }
 

@@ -71,8 +71,6 @@ struct Scenario {
     snapshots_overtake: bool,
     /// Servers remember which of the suspect's processes they have reached.
     follows_processes: bool,
-    /// Introductions lack what release 4 does not send.
-    is_release_4: bool,
     /// The results of actions, by a fingerprint of all their inputs.
     results: Mutex<HashMap<u64, [Shared; 2]>>,
 }
