@@ -145,6 +145,11 @@ far *ARGUMENTS:
 scale *ARGUMENTS:
     cargo bench -p quorate-server --bench scale --locked -- {{ARGUMENTS}}
 
+# Whether APPEND and SETRANGE cost more in a long string, beside Valkey
+[group('benchmarks')]
+edits *ARGUMENTS:
+    cargo bench -p quorate-server --bench edits --locked -- {{ARGUMENTS}}
+
 # How long other clients wait during each command, with 1,000,000 keys and fields
 [group('benchmarks')]
 waits *ARGUMENTS:
