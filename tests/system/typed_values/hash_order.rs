@@ -284,7 +284,7 @@ fn no_hash_order_stops_a_node_that_loses_nothing() {
     assert_eq!(commands.map(|it| stops::<Change>(NODES, &it)), [0; 4]);
 }
 
-/// The advice of `docs/operate/older-releases.md`. With only `alias = "Unknown"`, a node stops at the first command.
+/// The advice of `docs/embed/new-versions.md`. With only `alias = "Unknown"`, a node stops at the first command.
 #[test]
 fn a_renamed_variant_that_keeps_its_stored_name_reads_both_names() {
     #[derive(Clone, Serialize, Deserialize)]
