@@ -38,7 +38,7 @@ const FAREWELL: Duration = Duration::from_secs(5);
 pub(crate) struct KeyValueServer {
     node: TcpNode,
     credentials: Credentials,
-    sentinel: Option<Arc<SentinelPort>>,
+    proposals: Arc<Proposals>,
     clients: JoinHandle<()>,
     /// Everything else, which ends with this value.
     tasks: JoinSet<()>,
@@ -71,17 +71,18 @@ impl KeyValueServer {
 
         let advertised = startup.advertised(ports.client_address);
         let sentinel = sentinel_port(ports.sentinels.as_ref(), options, &advertised)?;
-        let proposals = startup.execute_commands(&opened, sentinel.clone());
+        let proposals = startup.execute_commands(&opened, sentinel);
         startup.import_addresses(&opened, remembered);
 
         let admin = startup.run_admin(&opened, &proposals, advertised);
         started.send_replace(Some(admin));
 
         let stop = Arc::new(PlannedStop::default());
-        let clients = startup.accept_clients(ports.clients, ports.sentinels, proposals, &stop);
+        let clients =
+            startup.accept_clients(ports.clients, ports.sentinels, Arc::clone(&proposals), &stop);
 
         let Startup { credentials, tasks, .. } = startup;
-        Ok(KeyValueServer { node: opened.node, credentials, sentinel, clients, tasks, stop })
+        Ok(KeyValueServer { node: opened.node, credentials, proposals, clients, tasks, stop })
     }
 
     /// Reads the password and the certificates again. An error keeps only the credential that it concerns.
@@ -138,10 +139,7 @@ impl KeyValueServer {
 
     /// Answers what clients have asked, and stops. The node may still fail meanwhile.
     pub(crate) async fn stop(self) -> Result<(), StopReason> {
-        if let Some(port) = &self.sentinel {
-            port.resign(&self.stop).await;
-        }
-
+        self.proposals.sentinel.resign(&self.stop).await;
         self.stop.close();
         if timeout(FAREWELL, self.clients).await.is_err() {
             warn!("some clients did not read their last replies");
@@ -349,7 +347,6 @@ impl<'a> Startup<'a> {
 
         self.tasks.spawn(Arc::clone(&admin).serve_nodes());
         self.tasks.spawn(Arc::clone(&admin).keep_time());
-        self.tasks.spawn(Arc::clone(&admin).discover_members());
         self.tasks.spawn(Arc::clone(&admin).share_seekers());
         self.tasks.spawn(Arc::clone(&admin).watch_sentinels(self.options.election_timeout));
         admin
@@ -414,8 +411,7 @@ fn sentinel_port(
     let reachable = addresses::reachable(listener.local_addr()?, typed, clients);
     let address = options.advertise_sentinel.clone().unwrap_or(reachable);
 
-    let port = SentinelPort::new(NodeId(options.id), options.cluster.clone(), address);
-    Ok(Some(Arc::new(port)))
+    Ok(Some(Arc::new(SentinelPort::new(address))))
 }
 
 /// How many clients the limit of open files allows. Each takes a file, and half of the files are for the node

@@ -1,4 +1,4 @@
-//! Decides which node the ports for Sentinel name as the master.
+//! Decides which node the Sentinels name as the master.
 //!
 //! Every node takes writes, so the choice needs no consensus, and a wrong one loses nothing. But each change
 //! can make clients send a write twice. So the master stays while it serves, whoever leads. Then one successor
@@ -23,7 +23,7 @@ pub(super) enum Fitness {
     Serves,
     /// It has not served for a while, or has not answered.
     Failed,
-    /// It has said that it stops, or that it has no port for Sentinel.
+    /// It has said that it stops, or that it runs no Sentinel.
     Declines,
 }
 

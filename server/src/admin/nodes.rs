@@ -30,8 +30,7 @@ pub(super) enum AdminRequest {
     ChangeMembers(MembersRequest),
     Transfer(TransferRequest),
     Clock,
-    /// From these addresses, Sentinel clients have asked for the master. Release 5 knows only the first form.
-    Seekers(Vec<IpAddr>),
+    /// From these addresses, Sentinel clients have asked for the master.
     SeekersByPort(Vec<(IpAddr, AskedAt)>),
     /// Asks for the report of the node's Sentinel, with the addresses of its clients after this one.
     Sentinel(Option<IpAddr>),
@@ -143,17 +142,13 @@ impl Admin {
     }
 
     async fn run(&self, errand: &AdminRequest) -> Vec<u8> {
-        let seekers = &self.proposals.discovery.seekers;
+        let seekers = &self.proposals.sentinel.seekers;
         match errand {
             AdminRequest::Report => json(self.report().await),
             AdminRequest::ChangeMembers(change) => json(self.change_members(change).await),
             AdminRequest::Transfer(transfer) => json(self.transfer(transfer).await),
             AdminRequest::Clock => json(Ok(self.clock_report())),
-            AdminRequest::Sentinel(last_seeker) => json(self.sentinel_report(*last_seeker)),
-            AdminRequest::Seekers(addresses) => {
-                addresses.iter().for_each(|it| _ = seekers.add(*it, AskedAt::DataPort));
-                json(Ok(()))
-            }
+            AdminRequest::Sentinel(last_seeker) => json(Ok(self.sentinel_report(*last_seeker))),
             AdminRequest::SeekersByPort(addresses) => {
                 addresses.iter().for_each(|(it, at)| _ = seekers.add(*it, *at));
                 json(Ok(()))

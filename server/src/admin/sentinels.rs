@@ -1,4 +1,4 @@
-//! Asks the other nodes' Sentinels how they are, for `master_choice.rs` and for this node's port.
+//! Asks the other nodes' Sentinels how they are, for `master_choice.rs` and for this node's own Sentinel.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,8 +17,8 @@ use super::master_choice::{ChoiceEvent, Fitness, MasterChoice, Naming};
 use super::nodes::{AdminRequest, MOST_SEEKERS};
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::seekers::AskedAt;
-use crate::serve::sentinel::ClientAddress;
-use crate::serve::sentinel_view::{SentinelNode, SentinelView};
+use crate::serve::sentinel::MemberCounts;
+use crate::serve::sentinel_view::{ClientAddress, SentinelNode, SentinelView};
 
 /// The time between two questions to a peer.
 const ROUND: Duration = Duration::from_millis(200);
@@ -27,11 +27,12 @@ const ROUND: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(crate) struct SharedNaming(watch::Sender<Option<Naming>>);
 
-/// What a node with a port for Sentinel says of itself.
+/// What a node's Sentinel says of itself.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(default)]
 pub(super) struct SentinelReport {
     clients: String,
+    /// The same as `clients`, if the node has no `--sentinel`.
     sentinel: String,
     serves: bool,
     has_resigned: bool,
@@ -40,7 +41,7 @@ pub(super) struct SentinelReport {
     naming: Option<Naming>,
     /// The machines with Sentinel clients that the asking node has not heard of yet.
     seekers: Vec<IpAddr>,
-    /// The last entry that it has applied. Release 5 reports none.
+    /// The last entry that it has applied.
     applied: u64,
 }
 
@@ -68,9 +69,9 @@ struct SentinelSurvey {
 }
 
 impl Admin {
-    /// Runs until the node stops, if it has a port for Sentinel.
+    /// Runs until the node stops.
     pub(crate) async fn watch_sentinels(self: Arc<Admin>, election_timeout: Duration) {
-        let Some(port) = &self.proposals.discovery.port else { return };
+        let sentinel = &self.proposals.sentinel;
         let patience =
             election_timeout.max(Duration::from_secs(1)).div_duration_f32(ROUND).round() as u32;
         let choice = MasterChoice::new(self.node.id().0);
@@ -79,7 +80,8 @@ impl Admin {
 
         while let Ok(status) = self.node.status().await {
             let end = Instant::now() + ROUND;
-            survey.ask(&self, status.configuration.members().collect());
+            let members: Vec<NodeId> = status.configuration.members().collect();
+            survey.ask(&self, members.clone());
             survey.collect(&self, end).await;
             survey.choose(&self).await;
 
@@ -89,12 +91,25 @@ impl Admin {
             let answering = voters.iter().filter(|id| survey.hears(**id)).count();
 
             // While a majority answers, a long election is no reason to send clients away.
-            let has_cluster = answering >= quorum || !self.proposals.discovery.seekers.is_lost();
+            let has_cluster = answering >= quorum || !sentinel.seekers.is_lost();
             let is_member = self.proposals.refuse_if_removed().is_ok();
-            port.show(if has_cluster && is_member { survey.view(quorum) } else { None });
+            sentinel.show(if has_cluster && is_member { survey.view(quorum) } else { None });
+            sentinel.counts.send_replace(self.count_members(&survey, &members));
 
             sleep_until(end).await;
         }
+    }
+
+    fn count_members(&self, survey: &SentinelSurvey, members: &[NodeId]) -> MemberCounts {
+        let me = self.node.id();
+        if !members.contains(&me) || self.node.is_removed() {
+            return MemberCounts::default();
+        }
+
+        let old_copies = self.node.old_copies();
+        let is_missing =
+            |id: &&NodeId| **id != me && (!survey.hears(**id) || old_copies.contains(id));
+        MemberCounts { all: members.len(), unreachable: members.iter().filter(is_missing).count() }
     }
 
     fn share_naming(&self, naming: Option<Naming>) {
@@ -102,34 +117,29 @@ impl Admin {
         if naming != before
             && let Some(Naming { epoch, node }) = naming
         {
-            info!(master = node, epoch, "the port for Sentinel names this master");
+            info!(master = node, epoch, "Sentinel names this master");
         }
     }
 
     /// `last_seeker` is the last address in this node's earlier reports to the asking node.
-    pub(super) fn sentinel_report(
-        &self,
-        last_seeker: Option<IpAddr>,
-    ) -> Result<SentinelReport, Refused> {
-        let discovery = &self.proposals.discovery;
-        let port =
-            discovery.port.as_ref().ok_or_else(|| Refused::conflict("no port for Sentinel"))?;
+    pub(super) fn sentinel_report(&self, last_seeker: Option<IpAddr>) -> SentinelReport {
+        let sentinel = &self.proposals.sentinel;
         let serves = self.proposals.serves();
 
-        let seekers = discovery.seekers.addresses();
+        let seekers = sentinel.seekers.addresses();
         let last_known = seekers.iter().rposition(|(it, _)| Some(*it) == last_seeker);
         let known = last_known.map_or(0, |at| at + 1);
 
-        Ok(SentinelReport {
+        SentinelReport {
             clients: self.clients.clone(),
-            sentinel: port.address.clone(),
+            sentinel: sentinel.port.as_ref().map_or(&self.clients, |port| &port.address).clone(),
             serves,
             is_shut_out: self.proposals.refuse_if_removed().is_err(),
-            has_resigned: port.has_resigned(),
+            has_resigned: sentinel.has_resigned(),
             naming: *self.naming.0.borrow(),
             seekers: seekers.range(known..).take(MOST_SEEKERS).map(|(it, _)| *it).collect(),
             applied: self.node.vitals().now().applied.0,
-        })
+        }
     }
 }
 
@@ -165,7 +175,7 @@ impl SentinelSurvey {
         while let Ok(Some(Ok((id, answer)))) = timeout_at(end, self.questions.join_next()).await {
             if let Ok(report) = &answer {
                 self.choice = self.choice.step(ChoiceEvent::Heard(report.naming));
-                let seekers = &admin.proposals.discovery.seekers;
+                let seekers = &admin.proposals.sentinel.seekers;
                 report.seekers.iter().for_each(|it| _ = seekers.add(*it, AskedAt::DataPort));
             }
             if let Some(node) = self.nodes.get_mut(&id) {
@@ -205,7 +215,10 @@ impl SentinelSurvey {
             let serves = node.fitness(self.patience) == Fitness::Serves;
             is_agreed &= !serves || report.naming == Some(naming);
 
-            let data = ClientAddress { address: report.clients.clone(), is_up: serves };
+            // A master that is cut off counts as down before it sends its clients away, although it is replaced
+            // later. If node-redis returns to it in between, that library drops its subscriptions for good.
+            let is_up = serves && node.idle_rounds <= self.patience;
+            let data = ClientAddress { address: report.clients.clone(), is_up };
             let sentinel =
                 ClientAddress { address: report.sentinel.clone(), is_up: self.hears(*id) };
             nodes.insert(
@@ -244,7 +257,7 @@ impl WatchedSentinel {
                 self.silent_rounds = 0;
                 self.report = Some(report);
             }
-            // An older version answers like a node without the port.
+            // A node of release 16 takes part only if it has `--sentinel`.
             Err(Refused(StatusCode::CONFLICT, _)) => {
                 *self = WatchedSentinel { declines: true, ..WatchedSentinel::default() };
             }

@@ -137,7 +137,7 @@ fn a_script_that_lists_keys_reserves_only_its_own_database() {
 /// A store with one subscriber of all channels.
 fn subscribed(events: &str) -> (Store, Arc<Inbox>) {
     let mut store = Store::new(events.parse().expect("these are classes of events"), 1 << 20);
-    let inbox = Inbox::new(1, [127, 0, 0, 1].into(), Arc::new(|_| true));
+    let inbox = Inbox::new(1, Arc::new(|_| true));
     run(&mut store, 3, 1, "DBSIZE");
     assert!(store.subscribers().add(TopicKind::Pattern, &[b"*"[..].into()], &inbox));
     (store, inbox)
@@ -192,8 +192,7 @@ fn a_node_that_skips_entries_closes_its_subscribers() {
 
 #[test]
 fn unread_messages_have_a_limit_that_closes_only_the_subscriber_that_is_behind() {
-    let ((mut store, stalled), quick) =
-        (subscribed(""), Inbox::new(2, [127, 0, 0, 1].into(), Arc::new(|_| true)));
+    let ((mut store, stalled), quick) = (subscribed(""), Inbox::new(2, Arc::new(|_| true)));
     assert!(store.subscribers().add(TopicKind::Pattern, &[b"n*"[..].into()], &quick));
     let text = "x".repeat(10_000);
     for sent in 0..200 {

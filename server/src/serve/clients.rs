@@ -69,7 +69,7 @@ pub(crate) async fn accept(
             Some(_) = served.join_next() => continue,
             accepted = listener.accept() => (accepted, None),
             Some(accepted) = accept_at(sentinel_listener.as_ref()) => {
-                (accepted, proposals.discovery.port.clone())
+                (accepted, proposals.sentinel.port.clone())
             }
         };
         let (stream, from) = match accepted {

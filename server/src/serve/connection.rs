@@ -109,7 +109,7 @@ pub(super) async fn serve(
 impl Connection {
     fn new(client: NewClient, socket: &ClientSocket, account: &Arc<ClientAccount>) -> Connection {
         let NewClient { id, address, proposals, sentinel, access, login, is_admitted, .. } = client;
-        let inbox = Inbox::new(id, address, account.room_for(Holding::Messages));
+        let inbox = Inbox::new(id, account.room_for(Holding::Messages));
         let subscribers = match &sentinel {
             Some(port) => &port.subscribers,
             None => proposals.store.subscribers(),
@@ -181,15 +181,7 @@ impl Connection {
             let is_idle = requests.is_empty() && socket.inbox != InboxState::InsideMessage;
             if !requests.is_empty() && !socket.is_congested() {
                 let open = &requests[answered_bytes..];
-                answered_bytes += if stop.is_out_of_time() {
-                    self.refuse_all(open)
-                } else {
-                    socket.exchange_during(pin!(self.answer(open))).await?
-                };
-
-                // From here on, the socket's buffer accounts for the replies.
-                account.hold(Holding::Replies, 0);
-                socket.send(std::mem::take(&mut self.replies.bytes))?;
+                answered_bytes += self.answer_and_send(open, socket, account, &mut stop).await?;
 
                 if !socket.is_drained() || answered_bytes < requests.len() {
                     // Commands that need no other node would never let another task run.
@@ -198,6 +190,8 @@ impl Connection {
             } else if requests.is_empty() && !socket.is_drained() {
                 // The socket had only empty requests so far, and has more.
                 tokio::task::yield_now().await;
+            } else if requests.is_empty() && self.is_in_transaction() && socket.resume_reading() {
+                stop.extend();
             } else if is_idle && self.has_left.load(Relaxed) {
                 break;
             } else if is_idle && stop.is_closing() {
@@ -206,10 +200,12 @@ impl Connection {
                 if requests.is_empty() && !socket.has_unsent() {
                     stop.release();
                 }
+                let may_close = is_idle && !stop.awaits_transaction();
                 tokio::select! {
+                    biased;
                     exchanged = socket.exchange() => exchanged?,
                     () = self.subscriptions.inbox.changed(), if is_subscriber => {}
-                    () = &mut next_stage, if is_idle || !stop.has_begun() => {}
+                    () = &mut next_stage, if may_close || !stop.has_begun() => {}
                     // A client that does not read its replies must not keep the others waiting.
                     () = pause(), if stop.is_delayed() => stop.release(),
                 }
@@ -221,10 +217,42 @@ impl Connection {
             if stop.begin_if_due() {
                 next_stage.set(stop.next_stage());
                 Box::pin(socket.read_last_pipeline()).await?;
-                socket.stop_reading();
             }
         }
         Ok(())
+    }
+
+    /// Answers the first requests, and returns the number of their bytes.
+    async fn answer_and_send(
+        &mut self,
+        requests: &[u8],
+        socket: &mut ClientSocket,
+        account: &ClientAccount,
+        stop: &mut ConnectionStop<'_>,
+    ) -> io::Result<usize> {
+        let answered_bytes = if stop.is_out_of_time() {
+            self.refuse_all(requests)
+        } else {
+            socket.exchange_during(pin!(self.answer(requests))).await?
+        };
+
+        if stop.is_extended() && self.is_in_transaction() {
+            stop.extend();
+        } else if stop.is_extended() {
+            // The reply to `EXEC` waits for this, or the client would begin its next transaction in time.
+            stop.end_extension();
+            Box::pin(socket.read_last_pipeline()).await?;
+        }
+
+        // From here on, the socket's buffer accounts for the replies.
+        account.hold(Holding::Replies, 0);
+        socket.send(std::mem::take(&mut self.replies.bytes))?;
+        Ok(answered_bytes)
+    }
+
+    /// Whether the client has sent `WATCH` or `MULTI`, and not yet their end.
+    fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some() || !self.watched.is_empty()
     }
 
     /// Replaces the answered requests by the next ones, or ends the connection.

@@ -78,6 +78,9 @@ impl Connection {
                     Box::pin(self.execute_transaction()).await;
                     break;
                 }
+                (None, name) if name.starts_with("SENTINEL") => {
+                    Box::pin(self.consult_sentinel(&words[1..])).await;
+                }
                 (None, "WATCH") => Box::pin(self.watch(&words[1..])).await,
                 _ => self.answer_alone(command, &words[1..]),
             }

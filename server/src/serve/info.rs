@@ -15,15 +15,13 @@ impl Proposals {
     pub(super) fn info(&self, client: IpAddr, asked: &[&[u8]]) -> String {
         let data = self.store.now();
 
-        let mut server = vec![
+        let server = vec![
             format!("redis_version:{REDIS_VERSION}"),
             format!("quorate_version:{}", env!("CARGO_PKG_VERSION")),
             "redis_mode:standalone".to_owned(),
             format!("process_id:{}", std::process::id()),
+            format!("run_id:{}", run_id(self.node.id())),
         ];
-        if self.discovery.seekers.asked_at(client).is_some() {
-            server.push(format!("run_id:{}", run_id(self.node.id())));
-        }
 
         // Redis counts the clients that wait in BLPOP, WAIT and the like. This server has no such command.
         let clients = [
@@ -37,7 +35,7 @@ impl Proposals {
             format!("maxmemory:{}", self.shown_max_memory()),
             "maxmemory_policy:noeviction".to_owned(),
         ];
-        let mut replication = self.role_lines(client);
+        let mut replication = self.role_lines(self.is_reader(client));
         replication.extend(self.raft_lines());
 
         let commands: u64 = self.counters.commands().map(|(_, count)| count).sum();

@@ -2,6 +2,12 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+
 use super::memory;
 use super::proposals::Proposals;
 use super::sentinel::MemberCounts;
@@ -20,69 +26,81 @@ impl Proposals {
         disk: Option<DiskUse>,
         certificate_expires: Option<u64>,
     ) -> String {
-        self.gauge_metrics(disk, certificate_expires)
-            + &self.counter_metrics()
-            + &self.node.metrics()
-    }
+        let node = [("node".into(), self.node.id().to_string().into())];
+        let mut all = Registry::with_prefix_and_labels("quorate", node.into_iter());
+        self.add_gauges(&mut all);
+        self.add_optional_gauges(disk, certificate_expires, &mut all);
+        self.add_counters(&mut all);
 
-    fn gauge_metrics(&self, disk: Option<DiskUse>, certificate_expires: Option<u64>) -> String {
-        let data = self.store.now();
-        let difference = self.clock.difference() as f64 / 1_000.0;
-        let subscribers = self.store.subscribers();
-        let topics = subscribers.counts().iter().sum::<usize>() as f64;
-
-        let mut gauges = vec![
-            ("subscribed_topics", "The channels and patterns that have a subscriber", topics),
-            (
-                "clock_difference_seconds",
-                "How far this node's clock is ahead of the leader's",
-                difference,
-            ),
-            ("level", "The level of the cluster", self.node.level().into()),
-            ("keys", "The number of keys", data.len() as f64),
-            ("scripts", "The scripts that EVALSHA can name", data.scripts().count() as f64),
-            ("data_bytes", "The memory that counts against --max-memory", data.bytes() as f64),
-            ("max_memory_bytes", "This node's --max-memory, or 0", self.shown_max_memory() as f64),
-            ("resident_bytes", "The memory that the process uses", memory::resident() as f64),
-            ("clients", "The connected Redis clients", self.budget.clients() as f64),
-            (
-                "client_bytes",
-                "The memory for their requests and replies",
-                self.budget.used() as f64,
-            ),
-        ];
-
-        let MemberCounts { all, unreachable } = *self.discovery.counts.borrow();
-        gauges.extend([
-            ("message_bytes", "The memory of unread messages", subscribers.used_bytes() as f64),
-            ("members", "The voters and learners, or 0 if this node is no member", all as f64),
-            ("unreachable_members", "The members without a connection", unreachable as f64),
-        ]);
-
-        if let Some(DiskUse { used, free }) = disk {
-            gauges.push(("directory_bytes", "The size of the data directory", used as f64));
-            gauges.push(("directory_free_bytes", "The free space of its disk", free as f64));
-        }
-        if let Some(time) = certificate_expires {
-            let help = "When the certificate for clients expires, as a Unix time";
-            gauges.push(("clients_certificate_expiry_timestamp_seconds", help, time as f64));
-        }
-        if let Some(time) = self.authority.get() {
-            let help = "When the first certificate of the authority expires, as a Unix time";
-            gauges.push(("authority_certificate_expiry_timestamp_seconds", help, time as f64));
-        }
-
-        let node = self.node.id();
+        // The node's metrics come last, because they have the mark that ends the text.
         let mut text = String::new();
-        for (name, help, value) in gauges {
-            text += &head(name, "gauge", help);
-            text += &format!("quorate_{name}{{node=\"{node}\"}} {value}\n");
-        }
-        text
+        encode_registry(&mut text, &all).expect("writing to a string cannot fail");
+        text + &self.node.metrics()
     }
 
-    fn counter_metrics(&self) -> String {
-        let node = self.node.id();
+    fn add_gauges(&self, all: &mut Registry) {
+        let data = self.store.now();
+        let subscribers = self.store.subscribers();
+        let topics = subscribers.counts().iter().sum();
+        let MemberCounts { all: members, unreachable } = *self.sentinel.counts.borrow();
+
+        for (name, help, count) in [
+            ("subscribed_topics", "The channels and patterns that have a subscriber", topics),
+            ("keys", "The number of keys", data.len()),
+            ("scripts", "The scripts that EVALSHA can name", data.scripts().count()),
+            ("clients", "The connected Redis clients", self.budget.clients()),
+            ("client_bytes", "The memory for their requests and replies", self.budget.used()),
+            ("message_bytes", "The memory of unread messages", subscribers.used_bytes()),
+            ("members", "The voters and learners, or 0 if this node is no member", members),
+            ("unreachable_members", "The members that do not answer this node", unreachable),
+        ] {
+            all.register(name, help, ConstGauge::new(count));
+        }
+
+        for (name, help, value) in [
+            ("level", "The level of the cluster", self.node.level().into()),
+            ("data_bytes", "The memory that counts against --max-memory", data.bytes()),
+            ("max_memory_bytes", "This node's --max-memory, or 0", self.shown_max_memory()),
+            ("resident_bytes", "The memory that the process uses", memory::resident()),
+        ] {
+            all.register(name, help, ConstGauge::new(value));
+        }
+
+        all.register(
+            "clock_difference_seconds",
+            "How far this node's clock is ahead of the leader's",
+            ConstGauge::new(self.clock.difference() as f64 / 1_000.0),
+        );
+    }
+
+    fn add_optional_gauges(
+        &self,
+        disk: Option<DiskUse>,
+        certificate_expires: Option<u64>,
+        all: &mut Registry,
+    ) {
+        let (used, free) = disk.map(|it| (it.used, it.free)).unzip();
+        for (name, help, value) in [
+            ("directory_bytes", "The size of the data directory", used),
+            ("directory_free_bytes", "The free space of its disk", free),
+            (
+                "clients_certificate_expiry_timestamp_seconds",
+                "When the certificate for clients expires, as a Unix time",
+                certificate_expires,
+            ),
+            (
+                "authority_certificate_expiry_timestamp_seconds",
+                "When the first certificate of the authority expires, as a Unix time",
+                self.authority.get(),
+            ),
+        ] {
+            if let Some(value) = value {
+                all.register(name, help, ConstGauge::new(value));
+            }
+        }
+    }
+
+    fn add_counters(&self, all: &mut Registry) {
         let counters = &self.counters;
         let subscribers = self.store.subscribers();
 
@@ -118,28 +136,25 @@ impl Proposals {
         let counts = counts.map(|(name, help, count)| (name, help, count.load(Relaxed)));
         let dropped = ("dropped_log_lines", "Lines that stderr did not take", logging::dropped());
 
-        let mut text = String::new();
         for (name, help, count) in counts.into_iter().chain([dropped]) {
-            text += &head(name, "counter", help);
-            text += &format!("quorate_{name}_total{{node=\"{node}\"}} {count}\n");
+            all.register(name, help, ConstCounter::new(count));
         }
 
-        text += &head("commands", "counter", "Commands of Redis clients");
-        for (name, count) in counters.commands() {
-            text +=
-                &format!("quorate_commands_total{{node=\"{node}\",command=\"{name}\"}} {count}\n");
-        }
-
-        text += &head("closed_clients", "counter", "Clients whose connection the node has closed");
-        for (reason, count) in counters.closed.totals() {
-            text += &format!(
-                "quorate_closed_clients_total{{node=\"{node}\",reason=\"{reason}\"}} {count}\n"
-            );
-        }
-        text
+        let commands = labelled("command", counters.commands());
+        all.register("commands", "Commands of Redis clients", commands);
+        let closed = labelled("reason", counters.closed.totals());
+        all.register("closed_clients", "Clients whose connection the node has closed", closed);
     }
 }
 
-fn head(name: &str, kind: &str, help: &str) -> String {
-    format!("# HELP quorate_{name} {help}.\n# TYPE quorate_{name} {kind}\n")
+/// A counter for each value of one label.
+fn labelled(
+    label: &'static str,
+    counts: impl Iterator<Item = (impl Into<String>, u64)>,
+) -> Family<[(&'static str, String); 1], Counter> {
+    let family = Family::<_, Counter>::default();
+    for (value, count) in counts {
+        family.get_or_create(&[(label, value.into())]).inc_by(count);
+    }
+    family
 }

@@ -33,6 +33,7 @@ mod role;
 mod scripts;
 pub(crate) mod seekers;
 pub(crate) mod sentinel;
+mod sentinel_events;
 pub(crate) mod sentinel_port;
 pub(crate) mod sentinel_view;
 mod socket;
@@ -53,7 +54,7 @@ use self::certificate::AuthorityExpiry;
 use self::counters::ClientCounters;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
-use self::sentinel::Discovery;
+use self::sentinel::Sentinel;
 use self::sentinel_port::SentinelPort;
 use crate::store::Store;
 use crate::time::ClusterClock;
@@ -81,6 +82,7 @@ pub(crate) fn start(
     let NodeParts { node, service, sentinel, store, clock, authority, allowed_memory, max_memory } =
         parts;
     let (scripts, jobs) = mpsc::unbounded_channel();
+    let sentinel = Sentinel::new(node.id(), service, sentinel, Arc::clone(store.subscribers()));
 
     let proposals = Arc::new(Proposals {
         node,
@@ -96,7 +98,7 @@ pub(crate) fn start(
         writers: Default::default(),
         readers: Default::default(),
         scripts,
-        discovery: Discovery::new(service, sentinel),
+        sentinel,
         authority,
         script_time: Default::default(),
         message_turns: Default::default(),

@@ -45,8 +45,7 @@ pub(crate) struct ServeOptions {
     /// The address that SENTINEL and `status` give to clients, if they cannot reach this node at `--clients`
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) advertise_clients: Option<String>,
-    /// An address that answers only as a Redis Sentinel, with the password and the certificate for clients.
-    /// It names the same node for as long as that node serves
+    /// An address that answers only as a Redis Sentinel, with the password and the certificate for clients
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) sentinel: Option<String>,
     /// The address that the other Sentinels give to clients, if they cannot reach this node at `--sentinel`

@@ -2,6 +2,10 @@
 //!
 //! Some clients send a whole pipeline again if they miss one of its replies. So each connection reads the rest of
 //! its pipeline, answers all that it has read, and takes no further request.
+//!
+//! Other clients send a transaction again without its `WATCH`, which can lose an update. So a connection whose last
+//! pipeline ends inside a transaction gets an *extension*: it serves on until that transaction ends. If the stop can
+//! wait no longer, the connection answers with errors until it closes, because no client sends an answered request again.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
@@ -13,6 +17,8 @@ use tokio::time::timeout;
 const PATIENCE: Duration = Duration::from_secs(3);
 /// After this time, requests get an error, so that even a slow pipeline has all its replies in time.
 const EXECUTION_TIME: Duration = Duration::from_millis(2_500);
+/// How long a stop waits for the next request of a transaction.
+const TRANSACTION_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) const STOPS: &str = "the node stops";
 
@@ -40,6 +46,8 @@ pub(super) struct ConnectionStop<'a> {
     /// From this stage on, the connection takes no new pipeline.
     last_stage: StopStage,
     has_begun: bool,
+    /// During an extension: when the connection last answered.
+    extended: Option<Instant>,
     /// [`PlannedStop::drain`] waits until this is dropped.
     busy: Option<watch::Receiver<()>>,
 }
@@ -79,7 +87,7 @@ impl<'a> ConnectionStop<'a> {
         // In the other order, a stop could begin in between and not wait for this connection.
         let busy = if is_for_data { Some(stop.busy.subscribe()) } else { None };
         let has_begun = stop.has_reached(last_stage);
-        ConnectionStop { stop, last_stage, has_begun, busy }
+        ConnectionStop { stop, last_stage, has_begun, extended: None, busy }
     }
 
     /// Waits until the stop needs something of this connection.
@@ -98,14 +106,35 @@ impl<'a> ConnectionStop<'a> {
         self.has_begun
     }
 
+    /// Begins an extension, or renews it after an answer.
+    pub(super) fn extend(&mut self) {
+        self.extended = Some(Instant::now());
+    }
+
+    pub(super) fn end_extension(&mut self) {
+        self.extended = None;
+    }
+
+    pub(super) fn is_extended(&self) -> bool {
+        self.extended.is_some()
+    }
+
+    /// Whether the stop waits for the rest of a transaction.
+    pub(super) fn awaits_transaction(&self) -> bool {
+        self.is_extended() && self.busy.is_some()
+    }
+
     pub(super) fn is_closing(&self) -> bool {
-        self.has_begun && self.stop.has_reached(StopStage::Closing)
+        self.has_begun && self.stop.has_reached(StopStage::Closing) && !self.awaits_transaction()
     }
 
     /// Whether requests for data get an error instead of running.
     pub(super) fn is_out_of_time(&self) -> bool {
         let is_draining = self.has_begun && self.last_stage == StopStage::Draining;
-        is_draining && self.stop.began.get().is_some_and(|it| it.elapsed() >= EXECUTION_TIME)
+        let is_late = || self.stop.began.get().is_some_and(|it| it.elapsed() >= EXECUTION_TIME);
+        // The master may change at any moment then, and a client could miss the reply to a write.
+        let is_left_behind = self.is_extended() && self.busy.is_none();
+        is_draining && (is_left_behind || is_late())
     }
 
     /// Whether the stop waits for this connection.
@@ -113,9 +142,10 @@ impl<'a> ConnectionStop<'a> {
         self.has_begun && self.busy.is_some()
     }
 
-    /// Lets a stop that has begun go on without this connection.
+    /// Lets a stop that has begun go on without this connection, unless its transaction still has time.
     pub(super) fn release(&mut self) {
-        if self.has_begun {
+        let may_pause = self.extended.is_some_and(|it| it.elapsed() < TRANSACTION_PAUSE);
+        if self.has_begun && (!may_pause || self.is_out_of_time()) {
             self.busy = None;
         }
     }

@@ -17,7 +17,7 @@ use super::certificate::AuthorityExpiry;
 use super::counters::ClientCounters;
 use super::group_queue::GroupQueue;
 use super::scripts::{QueuedJob, ScriptTime};
-use super::sentinel::Discovery;
+use super::sentinel::Sentinel;
 use super::subscriptions::MessageTurns;
 use crate::store::Store;
 use crate::store::entry::{ClusterMillis, LEVEL, OLDEST_WRITTEN};
@@ -43,7 +43,7 @@ pub(crate) struct Proposals {
     pub(super) writers: GroupQueue<Vec<u8>>,
     pub(super) readers: GroupQueue<()>,
     pub(super) scripts: mpsc::UnboundedSender<QueuedJob>,
-    pub(crate) discovery: Discovery,
+    pub(crate) sentinel: Sentinel,
     pub(super) authority: AuthorityExpiry,
     pub(super) script_time: ScriptTime,
     pub(super) message_turns: MessageTurns,

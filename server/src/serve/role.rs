@@ -5,15 +5,16 @@
 //! the replicas, gets the roles of that port.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use super::proposals::Proposals;
 use super::seekers::AskedAt;
-use super::sentinel::ClientAddress;
+use super::sentinel_view::{ClientAddress, SentinelNode};
 use crate::resp::RespReplies;
 
 enum ShownRole {
-    /// With the replicas that are up, and the last entry that each has applied, or 0 if that is unknown.
-    Master(Vec<(ClientAddress, u64)>),
+    /// With the replicas that are up.
+    Master(Vec<SentinelNode>),
     /// With the master, which is up if this node can follow it.
     Replica(Option<ClientAddress>),
 }
@@ -31,10 +32,10 @@ impl Proposals {
                 replies.integer(applied);
 
                 replies.array(replicas.len());
-                for (replica, offset) in replicas {
+                for replica in replicas {
                     replies.array(3);
-                    replica.host_and_port().iter().for_each(|part| replies.bulk(part));
-                    replies.bulk(offset.to_string());
+                    replica.data.host_and_port().iter().for_each(|part| replies.bulk(part));
+                    replies.bulk(replica.applied.to_string());
                 }
             }
             ShownRole::Replica(master) => {
@@ -54,39 +55,34 @@ impl Proposals {
 
     /// The role in `HELLO`.
     pub(super) fn role_name(&self, client: IpAddr) -> &'static str {
-        match self.role_in_info(client) {
+        match self.role_in_info(self.is_reader(client)) {
             ShownRole::Master(_) => "master",
             ShownRole::Replica(_) => "replica",
         }
     }
 
     /// The first lines of `INFO replication`.
-    pub(super) fn role_lines(&self, client: IpAddr) -> Vec<String> {
+    pub(super) fn role_lines(&self, is_reader: bool) -> Vec<String> {
         let applied = self.applied();
-        let mut lines = match self.role_in_info(client) {
+        let mut lines = match self.role_in_info(is_reader) {
             ShownRole::Master(replicas) => master_lines(&replicas),
-            ShownRole::Replica(master) => replica_lines(master.as_ref(), applied),
+            ShownRole::Replica(master) => {
+                replica_lines(master.as_ref(), applied, self.sentinel.down_time())
+            }
         };
         lines.push("master_failover_state:no-failover".to_owned());
         lines.push(format!("master_repl_offset:{applied}"));
-
-        if self.discovery.seekers.asked_at(client).is_none() {
-            lines.truncate(1);
-        }
         lines
     }
 
-    /// A node without a port for Sentinel is on no list of replicas, so it has no readers.
     pub(super) fn is_reader(&self, client: IpAddr) -> bool {
-        self.discovery.port.is_some()
-            && self.discovery.seekers.asked_at(client) == Some(AskedAt::SentinelPortForReplicas)
+        self.sentinel.seekers.asked_at(client) == Some(AskedAt::SentinelPortForReplicas)
     }
 
     /// The role in `INFO` and `HELLO`, which plain clients check too.
-    fn role_in_info(&self, client: IpAddr) -> ShownRole {
-        let is_reader = self.is_reader(client);
+    fn role_in_info(&self, is_reader: bool) -> ShownRole {
         // StackExchange.Redis picks any master among the nodes that a Sentinel lists, so one that cannot serve is none.
-        let may_be_master = self.discovery.port.is_none() || self.serves();
+        let may_be_master = self.sentinel.port.is_none() || self.serves();
 
         match self.role(is_reader) {
             replica @ ShownRole::Replica(_) if is_reader => replica,
@@ -96,39 +92,21 @@ impl Proposals {
         }
     }
 
-    /// The role in `ROLE`.
+    /// The role in `ROLE`. The leader is a master too, except to a reader.
     fn role(&self, is_reader: bool) -> ShownRole {
-        let Some(port) = self.discovery.port.as_ref() else { return self.role_by_leader(false) };
-        if !is_reader {
-            // Either port may have named this node to the client.
-            return self.role_by_leader(port.names_itself());
-        }
-
-        let Some(view) = port.view() else { return ShownRole::Replica(None) };
-        match (view.master == self.node.id(), self.serves()) {
-            (true, true) => {
-                let replicas = view.others(view.master).filter(|(_, node)| node.data.is_up);
-                ShownRole::Master(replicas.map(|(_, it)| (it.data.clone(), it.applied)).collect())
-            }
-            (true, false) => ShownRole::Replica(None),
-            (false, is_up) => {
-                ShownRole::Replica(Some(ClientAddress { is_up, ..view.address().clone() }))
-            }
-        }
-    }
-
-    fn role_by_leader(&self, is_named: bool) -> ShownRole {
-        let members = self.discovery.members.borrow();
-        let leader = self.node.view().leader;
         let me = self.node.id();
+        let leads = !is_reader && self.node.view().leader == Some(me);
+        let Some(view) = self.sentinel.view() else {
+            return if leads { ShownRole::Master(Vec::new()) } else { ShownRole::Replica(None) };
+        };
 
-        if leader == Some(me) || is_named {
-            let followers = members.iter().filter(|(id, it)| **id != me && it.is_up);
-            return ShownRole::Master(followers.map(|(_, it)| (it.clone(), 0)).collect());
+        let is_named = view.master == me;
+        let is_up = self.serves();
+        if leads || (is_named && is_up) {
+            let replicas = view.others(me).map(|(_, node)| node).filter(|node| node.data.is_up);
+            return ShownRole::Master(replicas.cloned().collect());
         }
-
-        let master = leader.and_then(|id| members.get(&id)).filter(|it| it.is_up);
-        ShownRole::Replica(master.cloned())
+        ShownRole::Replica((!is_named).then(|| ClientAddress { is_up, ..view.address().clone() }))
     }
 
     fn applied(&self) -> u64 {
@@ -136,21 +114,27 @@ impl Proposals {
     }
 }
 
-fn master_lines(replicas: &[(ClientAddress, u64)]) -> Vec<String> {
+fn master_lines(replicas: &[SentinelNode]) -> Vec<String> {
     let mut lines = vec!["role:master".to_owned(), format!("connected_slaves:{}", replicas.len())];
-    for (number, (replica, offset)) in replicas.iter().enumerate() {
-        let [host, port] = replica.host_and_port();
+    for (number, SentinelNode { data, applied, silent, .. }) in replicas.iter().enumerate() {
+        let [host, port] = data.host_and_port();
+        let lag = silent.as_secs();
         lines.push(format!(
-            "slave{number}:ip={host},port={port},state=online,offset={offset},lag=0,type=replica"
+            "slave{number}:ip={host},port={port},state=online,offset={applied},lag={lag},type=replica"
         ));
     }
     lines
 }
 
-fn replica_lines(master: Option<&ClientAddress>, applied: u64) -> Vec<String> {
+fn replica_lines(
+    master: Option<&ClientAddress>,
+    applied: u64,
+    down_time: Option<Duration>,
+) -> Vec<String> {
     let [host, port] = master.map_or(["?", "0"], ClientAddress::host_and_port);
     let is_up = master.is_some_and(|it| it.is_up);
-    vec![
+
+    let mut lines = vec![
         "role:slave".to_owned(),
         format!("master_host:{host}"),
         format!("master_port:{port}"),
@@ -159,9 +143,14 @@ fn replica_lines(master: Option<&ClientAddress>, applied: u64) -> Vec<String> {
         "master_sync_in_progress:0".to_owned(),
         format!("slave_read_repl_offset:{applied}"),
         format!("slave_repl_offset:{applied}"),
-        "slave_priority:100".to_owned(),
-        "slave_read_only:0".to_owned(),
-        "replica_announced:1".to_owned(),
-        "connected_slaves:0".to_owned(),
-    ]
+    ];
+    if !is_up {
+        let seconds = down_time.map_or(-1, |it| it.as_secs().cast_signed());
+        lines.push(format!("master_link_down_since_seconds:{seconds}"));
+    }
+
+    let settings =
+        ["slave_priority:100", "slave_read_only:0", "replica_announced:1", "connected_slaves:0"];
+    lines.extend(settings.map(str::to_owned));
+    lines
 }

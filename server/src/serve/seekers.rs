@@ -35,9 +35,8 @@ pub(crate) const SHARING: Duration = Duration::from_millis(200);
 /// Where a machine has asked a Sentinel. Nodes send these names to each other, and keep the highest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Debug)]
 pub(crate) enum AskedAt {
-    /// Also if a node of release 5 was asked, which does not say where.
+    /// Also if this node has the address from a peer's report, which does not say where.
     DataPort,
-    /// Also if a node of release 6 was asked for the replicas, which does not say so.
     SentinelPort,
     /// Such a machine is a *reader*: see `role.rs`.
     SentinelPortForReplicas,
@@ -133,7 +132,7 @@ impl LookTimer {
 /// Notes whether the node has lost its cluster, until it stops.
 pub(super) async fn watch_cluster(proposals: Arc<Proposals>, election: Duration) {
     let mut view = proposals.node.watch();
-    let is_lost = &proposals.discovery.seekers.is_lost;
+    let is_lost = &proposals.sentinel.seekers.is_lost;
 
     while view.wait_for(|view| view.leader.is_none()).await.is_ok() {
         if timeout(election, view.wait_for(|view| view.leader.is_some())).await.is_ok() {
@@ -156,13 +155,17 @@ impl Connection {
         );
         (is_final || self.proposals.refuse_if_removed().is_err())
             && self.level != ReadLevel::Stale
-            && self.proposals.discovery.seekers.asked_at(self.address).is_some()
+            && self.is_seeker()
+    }
+
+    fn is_seeker(&self) -> bool {
+        self.proposals.sentinel.seekers.asked_at(self.address).is_some()
     }
 
     /// Whether this is a Sentinel client, and it should look for another node.
     pub(super) fn must_leave(&self) -> bool {
         self.level != ReadLevel::Stale
-            && self.proposals.discovery.seekers.must_leave(self.address)
+            && self.proposals.sentinel.seekers.must_leave(self.address)
             && self.proposals.refuse_if_removed().is_ok()
     }
 
@@ -176,8 +179,7 @@ impl Connection {
             while !self.must_leave() {
                 self.look.next().await;
                 // The client must have its answer before the Sentinels name another node.
-                let has_port = self.proposals.discovery.port.is_some();
-                if may_write && has_port && self.proposals.node.is_removed() {
+                if may_write && self.proposals.node.is_removed() && self.is_seeker() {
                     break;
                 }
             }

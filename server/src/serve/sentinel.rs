@@ -1,31 +1,59 @@
-//! Answers the commands of Redis Sentinel at the port for data. The leader is the master, and every other member
-//! is both a replica and a sentinel. Only a reader (see `role.rs`) gets the master of the port for Sentinel instead.
+//! The Sentinel of a node, which answers `SENTINEL` at the port for data and at `--sentinel`.
+//! `admin/master_choice.rs` decides which node it names as the master.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use quorate::NodeId;
 use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
+use super::closings::CloseReason;
+use super::connection::Connection;
+use super::planned_stop::PlannedStop;
 use super::proposals::Proposals;
 use super::seekers::{AskedAt, Seekers};
+use super::sentinel_events;
 use super::sentinel_port::SentinelPort;
-use crate::commands::ErrorReply;
+use super::sentinel_view::{SentinelView, run_id};
+use crate::commands::{ErrorReply, keyword, shown, wrong_arguments};
 use crate::resp::RespReplies;
+use crate::store::subscribers::Subscribers;
 
-/// Where clients reach the members. `admin/discovery.rs` keeps it up to date.
-pub(crate) struct Discovery {
+const SUBCOMMANDS: [&str; 12] = [
+    "MASTERS",
+    "PRIMARIES",
+    "MYID",
+    "HELP",
+    "GET-MASTER-ADDR-BY-NAME",
+    "GET-PRIMARY-ADDR-BY-NAME",
+    "MASTER",
+    "PRIMARY",
+    "REPLICAS",
+    "SLAVES",
+    "SENTINELS",
+    "CKQUORUM",
+];
+const NO_VIEW: &str = "this node does not know which node serves";
+/// How long a request waits for a node's first view, and a resignation for a successor.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// The time for clients to read their last replies, before an event makes them close their connections.
+const LAST_REPLIES: Duration = Duration::from_millis(100);
+
+/// What this node knows of the others, and of their Sentinel clients. `admin/sentinels.rs` keeps it up to date.
+pub(crate) struct Sentinel {
+    pub(super) me: NodeId,
     /// The name of the only master: that of the cluster.
     pub(super) service: String,
-    pub(crate) members: watch::Sender<BTreeMap<NodeId, ClientAddress>>,
-    pub(crate) counts: watch::Sender<MemberCounts>,
-    /// The latest leader that this node has reached.
-    last_master: watch::Sender<Option<NodeId>>,
-    /// The masters that this node's subscribers know of.
-    announced: Mutex<NamedMasters>,
-    pub(crate) seekers: Seekers,
     pub(crate) port: Option<Arc<SentinelPort>>,
+    pub(crate) seekers: Seekers,
+    pub(crate) counts: watch::Sender<MemberCounts>,
+    /// The subscribers at the port for data.
+    subscribers: Arc<Subscribers>,
+    /// `None` while the node cannot know who serves.
+    view: watch::Sender<Option<SentinelView>>,
+    history: Mutex<ViewHistory>,
+    has_resigned: watch::Sender<bool>,
 }
 
 /// Both are 0 at a node that is no member.
@@ -35,233 +63,210 @@ pub(crate) struct MemberCounts {
     pub(crate) unreachable: usize,
 }
 
-impl Discovery {
-    pub(super) fn new(service: String, port: Option<Arc<SentinelPort>>) -> Discovery {
-        Discovery {
-            service,
-            members: watch::Sender::default(),
-            counts: watch::Sender::default(),
-            last_master: watch::Sender::default(),
-            announced: Mutex::default(),
-            seekers: Seekers::default(),
-            port,
-        }
-    }
-}
-
-/// The master that the port for data names to each machine.
+/// What outlasts a time without a view.
 #[derive(Default)]
-struct NamedMasters {
-    leader: Option<ClientAddress>,
-    for_readers: BTreeMap<IpAddr, ClientAddress>,
+struct ViewHistory {
+    /// Subscribers at the port for data stay connected meanwhile, and must hear of each change since this view.
+    announced: Option<SentinelView>,
+    last_served: Option<Instant>,
 }
 
-impl NamedMasters {
-    fn for_machine(&self, machine: IpAddr) -> Option<&ClientAddress> {
-        self.for_readers.get(&machine).or(self.leader.as_ref())
-    }
-}
-
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct ClientAddress {
-    /// `HOST:PORT`.
-    pub(crate) address: String,
-    /// Whether this node has a connection to the member.
-    pub(crate) is_up: bool,
-}
-
-impl ClientAddress {
-    pub(super) fn host_and_port(&self) -> [&str; 2] {
-        let (host, port) = self.address.rsplit_once(':').unwrap_or_default();
-        [host.trim_matches(['[', ']']), port]
-    }
-
-    /// The host and the port as the events of Sentinel have them.
-    pub(super) fn place(&self) -> String {
-        self.host_and_port().join(" ")
+impl Sentinel {
+    pub(super) fn new(
+        me: NodeId,
+        service: String,
+        port: Option<Arc<SentinelPort>>,
+        subscribers: Arc<Subscribers>,
+    ) -> Sentinel {
+        Sentinel {
+            me,
+            service,
+            port,
+            seekers: Seekers::default(),
+            counts: watch::Sender::default(),
+            subscribers,
+            view: watch::Sender::default(),
+            history: Mutex::default(),
+            has_resigned: watch::Sender::default(),
+        }
     }
 
-    /// The reply to `GET-MASTER-ADDR-BY-NAME`.
-    pub(super) fn reply_place(&self, replies: &mut RespReplies) {
-        replies.array(2);
-        self.host_and_port().iter().for_each(|part| replies.bulk(part));
+    pub(super) fn view(&self) -> Option<SentinelView> {
+        self.view.borrow().clone()
     }
 
-    pub(super) fn flags(&self, role: &str) -> String {
-        if self.is_up { role.to_owned() } else { format!("s_down,{role},disconnected") }
+    /// The time since this node last served, if it has since its start.
+    pub(super) fn down_time(&self) -> Option<Duration> {
+        self.history().last_served.map(|it| it.elapsed())
     }
 
-    /// Replies what Sentinel knows of a server with this role.
-    fn describe(&self, name: &str, role: &str, more: &[[&str; 2]], replies: &mut RespReplies) {
-        let [host, port] = self.host_and_port();
-        let flags = self.flags(role);
-        let fields = [["name", name], ["ip", host], ["port", port], ["flags", &flags]];
-        replies.map(fields.len() + more.len());
-        fields.iter().chain(more).flatten().for_each(|text| replies.bulk(text));
+    fn history(&self) -> MutexGuard<'_, ViewHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-impl Proposals {
-    /// Tells each subscriber, in the events of Sentinel, how the master for its machine has changed.
-    pub(crate) fn announce_masters(&self) {
-        let mut old = self.discovery.announced.lock().unwrap_or_else(PoisonError::into_inner);
-        let lost_leader = old.leader.clone().map(|it| ClientAddress { is_up: false, ..it });
-        let new = NamedMasters {
-            leader: self.reach_leader().or(lost_leader),
-            for_readers: self.masters_for_readers(),
+    pub(crate) fn has_resigned(&self) -> bool {
+        *self.has_resigned.borrow()
+    }
+
+    /// Has the Sentinels name another node, if they name this one.
+    ///
+    /// At `+switch-master`, some clients close busy connections and send the requests again. So the node
+    /// first answers the requests that it has read, and reads no later ones.
+    pub(crate) async fn resign(&self, stop: &PlannedStop) {
+        if self.awaits_successor(self.view().as_ref()) {
+            stop.drain().await;
+            sleep(LAST_REPLIES).await;
+        }
+        self.has_resigned.send_replace(true);
+
+        // Without a successor in time, the clients see the stop as a crash.
+        let mut views = self.view.subscribe();
+        let _ =
+            timeout(PATIENCE, views.wait_for(|view| !self.awaits_successor(view.as_ref()))).await;
+    }
+
+    /// Whether a Sentinel may still name this node to a client, although another node could take over.
+    fn awaits_successor(&self, view: Option<&SentinelView>) -> bool {
+        let Some(view) = view else { return false };
+        let has_clients = !self.seekers.addresses().is_empty();
+        let has_successor = view.others(self.me).any(|(_, node)| node.data.is_up);
+        has_clients && has_successor && (view.master == self.me || !view.is_agreed)
+    }
+
+    /// Answers with this view from now on, and tells the subscribers what has changed.
+    pub(crate) fn show(&self, view: Option<SentinelView>) {
+        self.view.send_replace(view.clone());
+        let Some(new) = view else {
+            return self.port.iter().for_each(|port| port.subscribers.close_all(NO_VIEW));
         };
 
-        let readers: BTreeSet<_> = old.for_readers.keys().chain(new.for_readers.keys()).collect();
-        self.announce(old.leader.as_ref(), new.leader.as_ref(), &|it| !readers.contains(&it));
-        for &reader in readers {
-            self.announce(old.for_machine(reader), new.for_machine(reader), &|it| it == reader);
+        let mut history = self.history();
+        if new.nodes.get(&self.me).is_some_and(|own| own.idle.is_zero()) {
+            history.last_served = Some(Instant::now());
         }
-        *old = new;
+        if let Some(old) = history.announced.replace(new.clone()) {
+            self.announce(old, new);
+        }
     }
 
-    /// The leader's address, if this node has a connection to it. Remembers that leader for the next election.
-    fn reach_leader(&self) -> Option<ClientAddress> {
-        let leader = self.node.view().leader?;
-        let address = self.discovery.members.borrow().get(&leader).filter(|it| it.is_up)?.clone();
-        self.discovery.last_master.send_replace(Some(leader));
-        Some(address)
-    }
-
-    fn masters_for_readers(&self) -> BTreeMap<IpAddr, ClientAddress> {
-        let Some(view) = self.discovery.port.as_ref().and_then(|port| port.view()) else {
-            return BTreeMap::new();
+    fn announce(&self, old: SentinelView, new: SentinelView) {
+        let events = |old: &SentinelView, new: &SentinelView| {
+            sentinel_events::between(old, new, &self.service, self.me)
         };
-        let seekers = self.discovery.seekers.addresses();
-        let readers =
-            seekers.iter().filter(|(_, asked)| *asked == AskedAt::SentinelPortForReplicas);
-        readers.map(|(machine, _)| (*machine, view.address().clone())).collect()
-    }
 
-    /// Publishes a change of the master to the machines that it concerns.
-    fn announce(
-        &self,
-        old: Option<&ClientAddress>,
-        new: Option<&ClientAddress>,
-        concerns: &dyn Fn(IpAddr) -> bool,
-    ) {
-        let Some((old, new)) = old.zip(new).filter(|(old, new)| old != new) else { return };
-        let service = &self.discovery.service;
-        let from = old.place();
-        let to = new.place();
-        let subscribers = self.store.subscribers();
-
-        if old.is_up {
-            subscribers.deliver_local("+sdown", &format!("master {service} {from}"), concerns);
+        if let Some(port) = &self.port {
+            for (channel, text) in events(&old, &new) {
+                port.subscribers.publish_local(&channel, &text);
+            }
         }
-        if from != to {
-            subscribers.deliver_local(
-                "+switch-master",
-                &format!("{service} {from} {to}"),
-                concerns,
-            );
-        }
-        // node-redis looks for the master after this event, but not after `+switch-master`.
-        if new.is_up {
-            subscribers.deliver_local("-sdown", &format!("master {service} {to}"), concerns);
+        for (channel, text) in events(&old.for_data_port(), &new.for_data_port()) {
+            self.subscribers.deliver_local(&channel, &text);
         }
     }
 
-    /// `arguments` begin with the subcommand.
-    pub(super) fn answer_sentinel(
+    /// `SENTINEL`. `arguments` begin with the subcommand.
+    fn answer(
         &self,
-        client: IpAddr,
-        name: &str,
+        view: &SentinelView,
         arguments: &[&[u8]],
         replies: &mut RespReplies,
     ) -> Result<(), ErrorReply> {
-        let Discovery { seekers, port, .. } = &self.discovery;
-        if name.contains("MASTER") {
-            seekers.note(client, AskedAt::DataPort);
+        let (first, rest) = arguments.split_first().ok_or_else(|| wrong_arguments("SENTINEL"))?;
+        let unknown = || format!("ERR unknown subcommand '{}'. Try SENTINEL HELP.", shown(first));
+        let name = keyword(first, &SUBCOMMANDS).ok_or_else(unknown)?;
+
+        let needs_service = !["MASTERS", "PRIMARIES", "MYID", "HELP"].contains(&name);
+        if rest.len() != usize::from(needs_service) {
+            return Err(wrong_arguments(&format!("SENTINEL|{name}")));
         }
 
-        // The leader may call itself a replica to a reader, which would then refuse it as the master.
-        if self.is_reader(client)
-            && name != "SENTINEL|SENTINELS"
-            && let Some(port) = port
-            && let Some(view) = port.view()
-        {
-            return port.answer(&view, arguments, replies);
-        }
-        self.answer_by_leader(
-            name.trim_start_matches("SENTINEL|"),
-            arguments.get(1).copied(),
-            replies,
-        )
-    }
-
-    /// Answers a subcommand with the leader as the master. `asked` is the name that the client gives the master.
-    fn answer_by_leader(
-        &self,
-        subcommand: &str,
-        asked: Option<&[u8]>,
-        replies: &mut RespReplies,
-    ) -> Result<(), ErrorReply> {
-        let service = &self.discovery.service;
-        let is_known = asked.is_none_or(|asked| asked == service.as_bytes());
-
-        let members = self.discovery.members.borrow().clone();
-        let leader = self.node.view().leader;
-        let master = leader.and_then(|id| members.get(&id)).filter(|it| it.is_up);
-        let others = members.len().saturating_sub(1).to_string();
-        let counts = [["num-slaves", &*others], ["num-other-sentinels", &*others]];
-
-        match subcommand {
-            "GET-MASTER-ADDR-BY-NAME" => match master.or_else(|| self.interim_master(&members)) {
-                Some(master) if is_known => master.reply_place(replies),
-                _ => replies.null_array(),
-            },
-            _ if !is_known => return Err(unknown_master(service)),
-            "MASTERS" => {
-                replies.array(master.iter().len());
-                master.iter().for_each(|it| it.describe(service, "master", &counts, replies));
+        let service = &self.service;
+        let is_known = rest.iter().all(|asked| *asked == service.as_bytes());
+        match name {
+            _ if !is_known && name.starts_with("GET-") => replies.null_array(),
+            _ if !is_known => {
+                return Err(format!(
+                    "ERR No such master with that name: use the cluster's, {service}"
+                ));
             }
-            "MASTER" => {
-                let master = master.ok_or("TRYAGAIN this node knows no leader: ask another one")?;
-                master.describe(service, "master", &counts, replies);
+            "GET-MASTER-ADDR-BY-NAME" | "GET-PRIMARY-ADDR-BY-NAME" => {
+                view.address().reply_place(replies)
             }
-            "SENTINELS" => list_members(&members, Some(self.node.id()), "sentinel", replies),
-            _ => list_members(&members, leader, "slave", replies),
+            "MASTER" | "PRIMARY" => view.describe_master(service, replies),
+            "MASTERS" | "PRIMARIES" => {
+                replies.array(1);
+                view.describe_master(service, replies);
+            }
+            "REPLICAS" | "SLAVES" => view.describe_replicas(replies),
+            "SENTINELS" => view.describe_sentinels(self.me, replies),
+            "CKQUORUM" => replies.simple(&view.check_quorum()?),
+            "MYID" => replies.bulk(run_id(self.me)),
+            _ => {
+                replies.array(SUBCOMMANDS.len());
+                SUBCOMMANDS.iter().for_each(|name| replies.simple(name));
+            }
         }
         Ok(())
     }
 
-    /// The master during an election, because null would mean an unknown name. A node that is cut off has none,
-    /// so that its clients ask another node.
-    fn interim_master<'a>(
-        &self,
-        members: &'a BTreeMap<NodeId, ClientAddress>,
-    ) -> Option<&'a ClientAddress> {
-        let last = self.discovery.last_master.borrow().filter(|id| members.contains_key(id));
-        let last = last.unwrap_or(self.node.id());
-
-        let counts = *self.discovery.counts.borrow();
-        let may_elect = last != self.node.id() && 2 * counts.unreachable < counts.all;
-        if may_elect || self.serves() { members.get(&last) } else { None }
+    /// `arguments` begin with the subcommand. A request that gets no list of replicas makes no reader.
+    fn asked_at(&self, arguments: &[&[u8]]) -> AskedAt {
+        let [subcommand, service] = arguments else { return AskedAt::SentinelPort };
+        let lists_replicas = keyword(subcommand, &["REPLICAS", "SLAVES"]).is_some();
+        let is_known = *service == self.service.as_bytes();
+        if lists_replicas && is_known {
+            AskedAt::SentinelPortForReplicas
+        } else {
+            AskedAt::SentinelPort
+        }
     }
+}
 
+impl Proposals {
     /// Whether clients should use this node. An election of ordinary length does not change that.
     pub(crate) fn serves(&self) -> bool {
         let has_data = self.refuse_if_removed().is_ok() && !self.node.has_lost_snapshot();
-        has_data && !self.discovery.seekers.is_lost() && self.node.vitals().health().is_ok()
+        has_data && !self.sentinel.seekers.is_lost() && self.node.vitals().health().is_ok()
+    }
+
+    /// A node that has just found its cluster still has to ask the other Sentinels.
+    pub(super) async fn await_view(&self) {
+        if self.serves() && self.node.view().leader.is_some() {
+            let mut views = self.sentinel.view.subscribe();
+            let _ = timeout(PATIENCE, views.wait_for(Option::is_some)).await;
+        }
     }
 }
 
-fn list_members(
-    members: &BTreeMap<NodeId, ClientAddress>,
-    except: Option<NodeId>,
-    role: &str,
-    replies: &mut RespReplies,
-) {
-    let listed = members.iter().filter(|(id, _)| Some(**id) != except);
-    replies.array(listed.clone().count());
-    listed.for_each(|(_, it)| it.describe(&it.address, role, &[], replies));
-}
+impl Connection {
+    /// Like [`Connection::answer_sentinel`], once this node knows the master and the others know this client.
+    pub(super) async fn consult_sentinel(&mut self, arguments: &[&[u8]]) {
+        self.note_seeker(arguments);
+        self.proposals.sentinel.seekers.await_sharing().await;
+        self.proposals.await_view().await;
+        self.answer_sentinel(arguments).unwrap_or_else(|error| self.replies.error(&error));
+    }
 
-pub(super) fn unknown_master(service: &str) -> ErrorReply {
-    format!("ERR No such master with that name: use the cluster's, {service}")
+    /// `SENTINEL`, at either port. `arguments` begin with the subcommand.
+    pub(super) fn answer_sentinel(&mut self, arguments: &[&[u8]]) -> Result<(), ErrorReply> {
+        self.note_seeker(arguments);
+        let view = self.view_or_close()?;
+        let view = if self.sentinel.is_some() { view } else { view.for_data_port() };
+        self.proposals.sentinel.answer(&view, arguments, &mut self.replies)
+    }
+
+    /// Clients keep a Sentinel for as long as it answers. So a node without a view ends the connection.
+    pub(super) fn view_or_close(&mut self) -> Result<SentinelView, ErrorReply> {
+        self.proposals.sentinel.view().ok_or_else(|| {
+            self.close(CloseReason::NoCluster, NO_VIEW);
+            format!("LOADING {NO_VIEW}: ask another Sentinel")
+        })
+    }
+
+    fn note_seeker(&self, arguments: &[&[u8]]) {
+        let sentinel = &self.proposals.sentinel;
+        let at =
+            if self.sentinel.is_some() { sentinel.asked_at(arguments) } else { AskedAt::DataPort };
+        sentinel.seekers.note(self.address, at);
+    }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use quorate::NodeId;
 
-use super::sentinel::ClientAddress;
 use crate::commands::ErrorReply;
 use crate::resp::RespReplies;
 
@@ -27,6 +26,7 @@ pub(crate) struct SentinelView {
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct SentinelNode {
     pub(crate) data: ClientAddress,
+    /// The port for data, if the node has no `--sentinel`.
     pub(crate) sentinel: ClientAddress,
     /// The times since the node last served, and since it last answered.
     pub(crate) idle: Duration,
@@ -35,9 +35,46 @@ pub(crate) struct SentinelNode {
     pub(crate) applied: u64,
 }
 
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct ClientAddress {
+    /// `HOST:PORT`.
+    pub(crate) address: String,
+    pub(crate) is_up: bool,
+}
+
 type Fields = Vec<(&'static str, String)>;
 
+impl ClientAddress {
+    pub(super) fn host_and_port(&self) -> [&str; 2] {
+        let (host, port) = self.address.rsplit_once(':').unwrap_or_default();
+        [host.trim_matches(['[', ']']), port]
+    }
+
+    /// The host and the port as the events of Sentinel have them.
+    pub(super) fn place(&self) -> String {
+        self.host_and_port().join(" ")
+    }
+
+    /// The reply to `GET-MASTER-ADDR-BY-NAME`.
+    pub(super) fn reply_place(&self, replies: &mut RespReplies) {
+        replies.array(2);
+        self.host_and_port().iter().for_each(|part| replies.bulk(part));
+    }
+
+    fn flags(&self, role: &str) -> String {
+        if self.is_up { role.to_owned() } else { format!("s_down,{role},disconnected") }
+    }
+}
+
 impl SentinelView {
+    /// A client of the port for data gets such ports as its other Sentinels, because it may reach no others.
+    pub(super) fn for_data_port(mut self) -> SentinelView {
+        for node in self.nodes.values_mut() {
+            node.sentinel.address.clone_from(&node.data.address);
+        }
+        self
+    }
+
     pub(super) fn address(&self) -> &ClientAddress {
         &self.nodes[&self.master].data
     }
@@ -100,9 +137,7 @@ impl SentinelView {
             up if up >= self.quorum => Ok(format!(
                 "OK {up} usable Sentinels. Quorum and failover authorization can be reached"
             )),
-            up => Err(format!(
-                "NOQUORUM {up} usable Sentinels. Start a majority of the voters with --sentinel"
-            )),
+            up => Err(format!("NOQUORUM {up} usable Sentinels. Start a majority of the voters")),
         }
     }
 

@@ -68,6 +68,8 @@ pub(super) struct ClientSocket {
     pub(super) has_had_messages: bool,
     /// What the client sends is discarded.
     is_deaf: bool,
+    /// All that has come since [`ClientSocket::stop_reading`], unless that was too much.
+    late_input: Option<Vec<u8>>,
     /// The client has read part of a reply, and not yet its end.
     is_inside_reply: bool,
     /// TLS may hold bytes that it has accepted.
@@ -134,6 +136,7 @@ impl ClientSocket {
             inbox: InboxState::Empty,
             has_had_messages: false,
             is_deaf: false,
+            late_input: None,
             is_inside_reply: false,
             is_unflushed: false,
         }
@@ -249,7 +252,8 @@ impl ClientSocket {
         }
     }
 
-    /// Reads the rest of a pipeline. No reply is added meanwhile, so a client that waits for one begins no other.
+    /// Reads the rest of a pipeline, and then stops reading. No reply is added meanwhile, so a client that waits for
+    /// one begins no other pipeline.
     pub(super) async fn read_last_pipeline(&mut self) -> io::Result<()> {
         // A read that tokio refuses for fairness would look like a pause.
         let has_ended = unconstrained(self.read_until_pause()).await?;
@@ -259,6 +263,7 @@ impl ClientSocket {
         if !is_whole {
             self.discard();
         }
+        self.stop_reading();
         Ok(())
     }
 
@@ -306,7 +311,19 @@ impl ClientSocket {
 
     /// Takes no further requests. Those that were read stay.
     pub(super) fn stop_reading(&mut self) {
+        if !self.is_deaf {
+            self.late_input = Some(Vec::new());
+        }
         self.is_deaf = true;
+    }
+
+    /// Undoes [`ClientSocket::stop_reading`]. Returns false if a request was dropped, so that no later one may run.
+    pub(super) fn resume_reading(&mut self) -> bool {
+        let Some(late) = self.late_input.take() else { return false };
+        self.needs_more &= late.is_empty();
+        self.input.bytes.extend(late);
+        self.is_deaf = false;
+        true
     }
 
     /// Sends the replies that wait, and ends the connection.
@@ -349,7 +366,7 @@ impl ClientSocket {
 
         match read {
             Ok(0) => self.has_left.store(true, Relaxed),
-            Ok(_) if self.is_deaf => self.input.bytes.truncate(before),
+            Ok(_) if self.is_deaf => self.set_aside(before),
             Ok(_) => self.needs_more = false,
             // Many clients close without telling TLS.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
@@ -358,6 +375,15 @@ impl ClientSocket {
             Err(error) => return Err(error),
         }
         Ok(true)
+    }
+
+    /// Takes the bytes from `start` on out of the input.
+    fn set_aside(&mut self, start: usize) {
+        if let Some(late) = &mut self.late_input {
+            late.extend_from_slice(&self.input.bytes[start..]);
+        }
+        self.late_input.take_if(|late| late.len() > LAST_PIPELINE_BYTES);
+        self.input.bytes.truncate(start);
     }
 
     /// Returns whether something has happened.
@@ -381,7 +407,8 @@ impl ClientSocket {
 
     /// Charges the buffers to the client's account. If that has no room, the requests are dropped.
     fn charge_buffers(&mut self) {
-        let bytes = self.input.bytes.len() + self.output.bytes.len();
+        let late = self.late_input.as_ref().map_or(0, Vec::len);
+        let bytes = self.input.bytes.len() + late + self.output.bytes.len();
         if !self.account.hold(Holding::Buffers, bytes) {
             self.has_overflowed = true;
             self.discard();
@@ -392,6 +419,7 @@ impl ClientSocket {
     /// Drops the requests that wait, and all later ones.
     fn discard(&mut self) {
         self.input = ByteQueue::default();
+        self.late_input = None;
         self.needs_more = true;
         self.is_deaf = true;
     }
@@ -435,6 +463,10 @@ mod tests {
         });
 
         socket.read_last_pipeline().await.expect("the stream is open");
+        count_requests(&mut socket)
+    }
+
+    fn count_requests(socket: &mut ClientSocket) -> usize {
         let mut requests = Vec::new();
         while !socket.is_drained() {
             assert!(socket.take_requests(&mut requests).is_ok());
@@ -448,6 +480,31 @@ mod tests {
         pieces[0] = "IN".to_owned();
         pieces[count] = "CR n\r\n".to_owned();
         pieces
+    }
+
+    /// The requests that the socket takes if these bytes come between the end of its reading and a resumption.
+    async fn taken_after_resuming(late: String) -> Option<usize> {
+        let (server, mut client) = tokio::io::duplex(8 << 20);
+        let account = Arc::new(ClientBudget::new(usize::MAX / 2)).open(1);
+        let mut socket = ClientSocket::new(Box::new(server), account, Arc::new(true.into()));
+
+        client.write_all(b"IN").await.expect("the stream is open");
+        socket.read_last_pipeline().await.expect("the stream is open");
+        client.write_all(late.as_bytes()).await.expect("the stream is open");
+        drop(client);
+        while !socket.has_left.load(Relaxed) {
+            socket.exchange().await.expect("the stream ends in order");
+        }
+        assert_eq!(count_requests(&mut socket), 0);
+
+        socket.resume_reading().then(|| count_requests(&mut socket))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reading_resumes_without_a_gap_or_not_at_all() {
+        let late = |count| "CR n\r\n".to_owned() + &"INCR n\r\n".repeat(count);
+        assert_eq!(taken_after_resuming(late(10_000)).await, Some(10_001));
+        assert_eq!(taken_after_resuming(late(LAST_PIPELINE_BYTES / 8)).await, None);
     }
 
     #[tokio::test(start_paused = true)]

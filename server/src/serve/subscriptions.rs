@@ -192,10 +192,6 @@ impl Connection {
             return self.proposals.refuse_if_removed().map_err(|_| error.to_string());
         }
 
-        if self.proposals.is_reader(self.address) {
-            // If the machine has only just become a reader, that event belongs before the subscription.
-            self.proposals.announce_masters();
-        }
         self.take_messages();
         if self.is_over {
             return Ok(());

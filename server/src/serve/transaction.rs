@@ -146,8 +146,11 @@ impl Connection {
         let TransactionPlan { count, database, .. } = plan;
         let has_local = plan.operations.len() + plan.scripts != count;
 
+        let is_guarded = !watched.is_empty();
         let replies = match self.run_plan(plan, &transaction, watched).await {
             Ok((replies, _)) => replies,
+            // After `READONLY`, node-redis sends the transaction to another node without its `WATCH`.
+            Err(Unanswered::Deserted) if is_guarded => return self.replies.null_array(),
             Err(error) => return self.replies.error(&error.to_string()),
         };
 

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
@@ -21,8 +20,6 @@ pub(crate) const PIECE_BYTES: usize = 16 << 10;
 /// The messages for one connection.
 pub(crate) struct Inbox {
     pub(super) id: u64,
-    /// The client's address.
-    pub(super) machine: IpAddr,
     /// Once the inbox is closed: the reason.
     unread: Mutex<Result<UnreadMessages, &'static str>>,
     room: ClientRoom,
@@ -71,9 +68,9 @@ struct TopicCursor {
 
 impl Inbox {
     /// `room` says whether the inbox may use so many bytes, beside the shared ones.
-    pub(crate) fn new(id: u64, machine: IpAddr, room: ClientRoom) -> Arc<Inbox> {
+    pub(crate) fn new(id: u64, room: ClientRoom) -> Arc<Inbox> {
         let unread = Mutex::new(Ok(UnreadMessages::default()));
-        Arc::new(Inbox { id, machine, unread, room, changed: Notify::new() })
+        Arc::new(Inbox { id, unread, room, changed: Notify::new() })
     }
 
     /// Waits until a message has come or the inbox was closed, since the last such wait.

@@ -4,7 +4,6 @@
 //! inbox is closed instead.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -160,21 +159,16 @@ impl Subscribers {
         self.next_number.fetch_add(1, Relaxed)
     }
 
-    /// Delivers an event of Sentinel at the port for data, to the machines that it concerns.
-    pub(crate) fn deliver_local(
-        &self,
-        channel: &str,
-        payload: &str,
-        concerns: &dyn Fn(IpAddr) -> bool,
-    ) {
+    /// Delivers an event of Sentinel at the port for data.
+    pub(crate) fn deliver_local(&self, channel: &str, payload: &str) {
         let message = ChannelMessage::new(channel.as_bytes(), payload.as_bytes());
-        self.deliver_burst(&[message], MessageSource::BesideTheLog, self.begin_round(), concerns);
+        self.deliver_burst(&[message], MessageSource::BesideTheLog, self.begin_round());
     }
 
     /// Delivers a message to subscribers that get none from the log.
     pub(crate) fn publish_local(&self, channel: &str, payload: &str) {
         let message = ChannelMessage::new(channel.as_bytes(), payload.as_bytes());
-        self.deliver_burst(&[message], MessageSource::Writes, self.begin_round(), |_| true);
+        self.deliver_burst(&[message], MessageSource::Writes, self.begin_round());
     }
 
     pub(super) fn deliver<'a>(
@@ -193,23 +187,17 @@ impl Subscribers {
 
             let is_full = burst.len() == BURST_MESSAGES || bytes >= BURST_BYTES;
             if is_full || messages.peek().is_none() {
-                self.deliver_burst(&burst, source, round, |_| true);
+                self.deliver_burst(&burst, source, round);
                 burst.clear();
                 bytes = 0;
             }
         }
     }
 
-    fn deliver_burst(
-        &self,
-        messages: &[ChannelMessage<'_>],
-        source: MessageSource,
-        round: u64,
-        concerns: impl Fn(IpAddr) -> bool,
-    ) {
+    fn deliver_burst(&self, messages: &[ChannelMessage<'_>], source: MessageSource, round: u64) {
         let topics = lock(&self.topics);
         let (bytes, matched) = self.encode_matching(&topics, messages, source);
-        self.share_burst(bytes, matched, source, round, concerns);
+        self.share_burst(bytes, matched, source, round);
         self.close_furthest_behind(&topics);
     }
 
@@ -220,13 +208,12 @@ impl Subscribers {
         matched: MatchedTopics<'_>,
         source: MessageSource,
         round: u64,
-        concerns: impl Fn(IpAddr) -> bool,
     ) {
         let mut lists = Vec::with_capacity(matched.len());
         let mut recipients: BTreeMap<u64, Recipient<'_>> = BTreeMap::new();
         for ((kind, topic), (inboxes, places)) in matched {
             let length: usize = places.iter().map(Range::len).sum();
-            for (id, inbox) in inboxes.iter().filter(|(_, inbox)| concerns(inbox.machine)) {
+            for (id, inbox) in inboxes {
                 let new = Recipient { inbox, topics: Vec::new(), backlog: 0 };
                 let recipient = recipients.entry(*id).or_insert(new);
                 recipient.topics.push(lists.len());

@@ -150,16 +150,9 @@ pub(crate) fn ask_all_but_the_replicas(
 }
 
 /// A plain client, such as valkey-glide, refuses a node that is a replica in `INFO` or `HELLO`.
+/// Call [`check_reader`] first: a node that knows a later machine knows these too.
 pub(crate) fn check_plain_clients(nodes: &Sentinels, id: u64, asked: &[(u8, &str)]) {
     for (machine, question) in asked {
-        // Only a machine that the node has heard of gets this field.
-        if !question.contains("REPLICAS shop") {
-            eventually("the node knows the machine", || {
-                Client::from_machine(*machine, nodes.cluster.port(id))
-                    .call("INFO server")
-                    .find("run_id")
-            });
-        }
         eventually(&format!("node {id} is a master after {question}"), || {
             roles(nodes, *machine, id).ends_with(" master master").then_some(())
         });
@@ -196,6 +189,7 @@ fn only_a_question_for_the_replicas_changes_what_plain_clients_see() {
     let [_, leader, _] = let_a_replica_lead(&nodes);
 
     let asked = ask_all_but_the_replicas(&nodes, leader, 10);
+    check_reader(&nodes, 9, leader, &[1, 2, 3]);
     for id in 1..=3 {
         check_plain_clients(&nodes, id, &asked);
     }

@@ -48,18 +48,12 @@ struct LibraryWriter {
 }
 
 impl LibraryWriter {
-    fn start(
-        library: &str,
-        command: &str,
-        nodes: &Sentinels,
-        password: &str,
-        loops: usize,
-    ) -> LibraryWriter {
+    fn start(library: &str, command: &str, nodes: &Sentinels, loops: usize) -> LibraryWriter {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec {command}")]).current_dir(PROGRAMS).stdout(Stdio::piped());
         shell.env("SENTINELS", nodes.ports.map(|port| format!("127.0.0.1:{port}")).join(" "));
         shell.env("NODE_PATH", format!("{TARGET}/client-libraries/node_modules"));
-        shell.envs([("LIBRARY", library), ("PASSWORD", password), ("TARGET", TARGET)]);
+        shell.envs([("LIBRARY", library), ("PASSWORD", nodes.password), ("TARGET", TARGET)]);
         let mut process = Process(shell.spawn().unwrap());
         let loops = Arc::new(Mutex::new(vec![LoopTally::default(); loops]));
         let (output, shared) =
@@ -102,11 +96,8 @@ impl LibraryWriter {
 }
 
 /// `libraries` has the name and the command of each writer.
-fn survive(libraries: &[(&str, &str)], password: &'static str, loops: usize) {
-    let mut nodes = Sentinels::start(password);
-    let start = |(name, command): &(&str, &str)| {
-        LibraryWriter::start(name, command, &nodes, password, loops)
-    };
+fn survive(libraries: &[(&str, &str)], mut nodes: Sentinels, loops: usize) {
+    let start = |(name, command): &(&str, &str)| LibraryWriter::start(name, command, &nodes, loops);
     let writers: Vec<_> = libraries.iter().map(start).collect();
     let recover = |event: &str, may_double| {
         std::thread::scope(|scope| {
@@ -148,11 +139,24 @@ fn survive(libraries: &[(&str, &str)], password: &'static str, loops: usize) {
 fn clients_in_python_and_node_double_no_write_at_a_planned_change() {
     if let Ok(own) = std::env::var("QUORATE_WRITERS") {
         let writers = own.split(';').map(|it| it.split_once('=').expect("it is NAME=COMMAND"));
-        return survive(&writers.collect::<Vec<_>>(), "word", 4);
+        return survive(&writers.collect::<Vec<_>>(), Sentinels::start("word"), 4);
     }
     let python = r#""$TARGET/client-libraries/python/bin/python" -B writer.py"#;
     let node = "node writer.test.cjs";
-    survive(&[("redis-py", python), ("ioredis", node), ("node-redis", node)], "word", 5);
+    survive(
+        &[("redis-py", python), ("ioredis", node), ("node-redis", node)],
+        Sentinels::start("word"),
+        5,
+    );
+}
+
+/// They read from no replica, which needs `--sentinel`.
+#[test]
+#[ignore = "a stage of .ci/long"]
+fn clients_of_the_port_for_data_double_no_write_at_a_planned_change() {
+    let node = "node writer.test.cjs";
+    let libraries = [("node-redis", node), ("go-redis", r#""$TARGET/go-writer""#)];
+    survive(&libraries, Sentinels::at_the_ports_for_data(""), 4);
 }
 
 #[test]
@@ -160,7 +164,7 @@ fn clients_in_python_and_node_double_no_write_at_a_planned_change() {
 fn clients_in_go_double_no_write_at_a_planned_change() {
     let go = r#""$TARGET/go-writer""#;
     // Debian's go-redis sends no password to a Sentinel.
-    survive(&[("go-redis", go), ("redigo", go)], "", 5);
+    survive(&[("go-redis", go), ("redigo", go)], Sentinels::start(""), 5);
 }
 
 #[test]

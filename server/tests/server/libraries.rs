@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::client::Client;
 use crate::cluster::{Cluster, Process, skipped};
 use crate::links::Links;
 
@@ -94,7 +95,7 @@ fn celery_gets_its_results() {
     passes("test_celery.py");
 }
 
-/// Each Sentinel client writes, and its subscriber hears a message, before and after a fault of the leader.
+/// Each Sentinel client writes, and its subscriber hears a message, before and after a fault of the master.
 fn sentinel_clients_survive(fault: impl Fn(&mut Cluster, &Links, u64)) {
     let Some(libraries) = installed() else { return };
     let mut cluster = planned();
@@ -128,17 +129,20 @@ fn sentinel_clients_survive(fault: impl Fn(&mut Cluster, &Links, u64)) {
         });
     };
     all_work("before");
-    let leader = cluster.leader(1);
-    fault(&mut cluster, &links, leader);
+    let mut client = Client::new(cluster.port(1));
+    client.call("AUTH word");
+    let named = client.call("SENTINEL GET-MASTER-ADDR-BY-NAME libraries");
+    let master = (1..=3).find(|id| named.ends_with(&format!("\n{}\r\n", cluster.port(*id))));
+    fault(&mut cluster, &links, master.expect("a node is the master"));
     all_work("after");
 }
 
 #[test]
 fn sentinel_clients_work_again_after_their_node_is_killed() {
-    sentinel_clients_survive(|cluster, _, leader| cluster.kill(leader));
+    sentinel_clients_survive(|cluster, _, master| cluster.kill(master));
 }
 
 #[test]
 fn sentinel_clients_work_again_after_their_node_is_cut_off() {
-    sentinel_clients_survive(|_, links, leader| links.cut_off(leader));
+    sentinel_clients_survive(|_, links, master| links.cut_off(master));
 }

@@ -52,6 +52,7 @@ mod sentinel_reference;
 mod sentinel_roles;
 mod service;
 mod settings;
+mod stopped_transactions;
 mod time;
 mod tools;
 mod valkey;

@@ -1,4 +1,4 @@
-//! The port for Sentinel alone. Some tests send the requests of a library that CI cannot install.
+//! The master that Sentinel names, and the port for Sentinel. Some tests send the requests of a library that CI cannot install.
 
 use std::net::Shutdown;
 use std::path::Path;
@@ -8,12 +8,12 @@ use crate::client::{Client, request};
 use crate::cluster::{Cluster, QUORATE, eventually, free_port};
 use crate::links::Links;
 
-/// Three nodes of the cluster `shop`, with ports for Sentinel.
+/// Three nodes of the cluster `shop`, and the ports at which clients ask their Sentinels.
 pub(crate) struct Sentinels {
     pub(crate) cluster: Cluster,
     pub(crate) ports: [u16; 3],
     pub(crate) links: Links,
-    password: &'static str,
+    pub(crate) password: &'static str,
 }
 
 /// The texts and numbers of a reply, without its lengths.
@@ -38,14 +38,28 @@ impl Sentinels {
 
     pub(crate) fn start_with(program: &Path, password: &'static str) -> Sentinels {
         let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
-        let (ports, links) = ([(); 3].map(|()| free_port()), Links::between(&mut cluster));
+        let ports = [(); 3].map(|()| free_port());
         for (id, port) in (1..).zip(ports) {
             cluster.use_program(id, program);
             cluster.add_arguments(id, &["--sentinel", &format!("127.0.0.1:{port}")]);
-            if !password.is_empty() {
-                cluster.set_shell(id, &format!("export QUORATE_PASSWORD={password}"));
-            }
         }
+        Sentinels::launch(cluster, ports, password)
+    }
+
+    /// Nodes without `--sentinel`, whose ports for data are the Sentinels.
+    pub(crate) fn at_the_ports_for_data(password: &'static str) -> Sentinels {
+        let cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
+        let ports = [1, 2, 3].map(|id| cluster.port(id));
+        Sentinels::launch(cluster, ports, password)
+    }
+
+    fn launch(mut cluster: Cluster, ports: [u16; 3], password: &'static str) -> Sentinels {
+        let links = Links::between(&mut cluster);
+        if !password.is_empty() {
+            let export = format!("export QUORATE_PASSWORD={password}");
+            (1..=3).for_each(|id| cluster.set_shell(id, &export));
+        }
+
         cluster.start_all();
         let sentinels = Sentinels { cluster, ports, links, password };
         sentinels.wait_until_whole();
@@ -99,7 +113,15 @@ fn next_with(listener: &mut Client, part: &str) -> String {
 /// go-redis 9 closes its busy connections at each `+switch-master` and each other address, and sends again.
 #[test]
 fn transfers_and_the_restart_of_another_node_change_no_master() {
-    let mut nodes = Sentinels::start("");
+    the_master_stays(Sentinels::start(""));
+}
+
+#[test]
+fn transfers_and_the_restart_of_another_node_change_no_master_at_the_port_for_data() {
+    the_master_stays(Sentinels::at_the_ports_for_data(""));
+}
+
+fn the_master_stays(mut nodes: Sentinels) {
     let master = nodes.master(&[1, 2, 3]);
     let [witness, restarted] = others(master);
     let mut listener = nodes.listen(witness, "SUBSCRIBE +switch-master");
@@ -117,7 +139,15 @@ fn transfers_and_the_restart_of_another_node_change_no_master() {
 
 #[test]
 fn a_master_that_stops_names_its_successor_and_applies_only_what_it_answers() {
-    let mut nodes = Sentinels::start("");
+    the_master_resigns(Sentinels::start(""));
+}
+
+#[test]
+fn a_master_that_stops_names_its_successor_at_the_port_for_data() {
+    the_master_resigns(Sentinels::at_the_ports_for_data(""));
+}
+
+fn the_master_resigns(mut nodes: Sentinels) {
     let master = nodes.master(&[1, 2, 3]);
     let mut listener = nodes.listen(master, "SUBSCRIBE +switch-master");
     let mut writers = [(); 4].map(|()| Client::new(nodes.cluster.port(master)));
@@ -226,16 +256,24 @@ fn a_master_that_is_cut_off_or_removed_sends_its_clients_to_the_others() {
 }
 
 #[test]
-fn a_node_names_itself_while_the_leader_has_no_such_port() {
+fn a_node_without_such_a_port_stays_the_master_and_is_listed_with_its_port_for_data() {
     let (mut cluster, port) = (Cluster::found("shop", &[1]), free_port());
+    let first = format!("port {} ", cluster.port(1));
+    assert!(words(&Client::new(cluster.port(1)).call("SENTINEL MASTER shop")).contains(&first));
+
     let member = cluster.plan(2);
     cluster.add_arguments(2, &["--sentinel", &format!("127.0.0.1:{port}")]);
     cluster.start(2);
     cluster.operate(1, &["members", "add", "--learner", &member]);
-    eventually("node 2 is the master", || {
-        Client::new(port)
-            .call("SENTINEL get-master-addr-by-name shop")
-            .find(&cluster.port(2).to_string())
+    for list in ["MASTER", "SENTINELS"] {
+        eventually("node 2 names node 1", || {
+            words(&Client::new(port).call(&format!("SENTINEL {list} shop"))).find(&first)
+        });
+    }
+
+    let second = format!("port {} ", cluster.port(2));
+    eventually("a port for data lists only such ports", || {
+        words(&Client::new(cluster.port(1)).call("SENTINEL SENTINELS shop")).find(&second)
     });
 }
 

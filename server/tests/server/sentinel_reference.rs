@@ -16,7 +16,7 @@ use crate::valkey::{self, Valkey};
 const DIFFERENCES: &[&str] = &[
     "slave_read_only", "master_replid", "master_replid2", "second_repl_offset", "repl_backlog_active",
     "repl_backlog_size", "repl_backlog_first_byte_offset", "repl_backlog_histlen", "replicas_waiting_psync",
-    "replicas_repl_buffer_size", "replicas_repl_buffer_peak", "master_link_down_since_seconds",
+    "replicas_repl_buffer_size", "replicas_repl_buffer_peak",
     // This field differs only for a dead node.
     "master-link-status",
     "node", "raft_role", "raft_leader", "raft_term", "raft_last_entry", "raft_committed", "raft_applied",
@@ -28,7 +28,7 @@ const NUMBERS: &[&str] = &[
     "link-pending-commands", "last-ping-sent", "last-ok-ping-reply", "last-ping-reply", "s-down-time", "info-refresh",
     "role-reported-time", "config-epoch", "master-link-down-time", "slave-repl-offset", "last-hello-message",
     "voted-leader-epoch", "down-after-milliseconds", "master_last_io_seconds_ago", "slave_read_repl_offset",
-    "slave_repl_offset", "master_repl_offset",
+    "slave_repl_offset", "master_repl_offset", "master_link_down_since_seconds",
 ];
 
 #[rustfmt::skip]

@@ -1,5 +1,4 @@
 //! Each node has the role that a Sentinel has given it, but only for the machines that have asked for the replicas.
-//! The events at the port for data follow the master that each machine gets there.
 
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually, free_port};
@@ -45,27 +44,22 @@ fn a_replica_says_so_although_it_leads_and_still_takes_writes() {
 }
 
 #[test]
-fn a_machine_that_has_never_asked_gets_the_roles_of_release_5() {
+fn a_machine_that_has_never_asked_finds_a_master_at_each_node() {
     let nodes = Sentinels::start("");
     let [master, leader, third] = let_a_replica_lead(&nodes);
     await_roles(&nodes, 1, leader, "slave slave replica");
     await_roles(&nodes, 2, master, "master master master");
     await_roles(&nodes, 2, leader, "master master master");
     await_roles(&nodes, 2, third, "slave master master");
-    let info = Client::from_machine(2, nodes.cluster.port(third)).call("INFO");
-    assert!(info.contains("# Replication\r\nrole:master\r\nnode:") && !info.contains("run_id"));
 }
 
 #[test]
-fn the_port_for_data_names_the_leader_and_the_roles_agree_also_after_a_restart() {
+fn both_ports_name_one_master_and_the_roles_agree_also_after_a_restart() {
     let mut nodes = Sentinels::start("");
-    let [_, leader, third] = let_a_replica_lead(&nodes);
-    eventually("the port for data names the leader", || {
-        let mut client = Client::from_machine(2, nodes.cluster.port(leader));
-        let named = words(&client.call("SENTINEL GET-MASTER-ADDR-BY-NAME shop"));
-        (named == nodes.place(leader)).then_some(())
-    });
-    await_roles(&nodes, 2, leader, "master master master");
+    let [master, leader, third] = let_a_replica_lead(&nodes);
+    let mut client = Client::from_machine(2, nodes.cluster.port(leader));
+    assert_eq!(words(&client.call("SENTINEL GET-MASTER-ADDR-BY-NAME shop")), nodes.place(master));
+    await_roles(&nodes, 2, master, "master master master");
     await_roles(&nodes, 2, third, "slave master master");
     await_roles(&nodes, 1, third, "slave slave replica");
     nodes.cluster.stop(third);
@@ -94,68 +88,6 @@ fn the_nodes_share_a_long_list_of_readers() {
     for id in others(master) {
         await_roles(&nodes, 2, id, "slave slave replica");
     }
-}
-
-/// A Sentinel client at the port for data. It asks for the master once, and then follows the events.
-struct EventFollower {
-    machine: u8,
-    port: u16,
-    subscriber: Client,
-    master: String,
-}
-
-impl EventFollower {
-    fn start(nodes: &Sentinels, machine: u8, id: u64, master: u64) -> EventFollower {
-        let port = nodes.cluster.port(id);
-        let mut subscriber = Client::from_machine(machine, port);
-        subscriber.insist("SUBSCRIBE +switch-master");
-
-        let mut follower = EventFollower { machine, port, subscriber, master: nodes.place(master) };
-        follower.await_master(nodes, master);
-        follower
-    }
-
-    /// Waits until the events and a new question both give this master.
-    fn await_master(&mut self, nodes: &Sentinels, master: u64) {
-        eventually(&format!("machine {} follows node {master}", self.machine), || {
-            let mut asker = Client::from_machine(self.machine, self.port);
-            let named = words(&asker.call("SENTINEL GET-MASTER-ADDR-BY-NAME shop"));
-            self.read_events();
-            (named == nodes.place(master) && named == self.master).then_some(())
-        });
-    }
-
-    fn read_events(&mut self) {
-        self.subscriber.send("PING\r\n");
-        loop {
-            let event = words(&self.subscriber.reply());
-            let Some(places) = event.strip_prefix("message +switch-master shop ") else { return };
-            self.master = places.splitn(3, ' ').last().unwrap().to_owned();
-        }
-    }
-}
-
-#[test]
-fn the_events_at_the_port_for_data_follow_the_master_that_a_machine_is_told() {
-    let nodes = Sentinels::start("");
-    let [master, leader, third] = let_a_replica_lead(&nodes);
-    Client::from_machine(3, nodes.ports[0]).call("SENTINEL REPLICAS shop");
-    let mut reader = EventFollower::start(&nodes, 3, third, master);
-    let mut plain = EventFollower::start(&nodes, 2, third, leader);
-    let mut later_reader = EventFollower::start(&nodes, 4, third, leader);
-
-    Client::from_machine(2, nodes.ports[0]).call("SENTINEL GET-MASTER-ADDR-BY-NAME shop");
-    Client::from_machine(4, nodes.ports[0]).call("SENTINEL REPLICAS shop");
-    later_reader.await_master(&nodes, master);
-
-    nodes.cluster.operate(1, &["transfer", &third.to_string()]);
-    plain.await_master(&nodes, third);
-    reader.await_master(&nodes, master);
-
-    nodes.cluster.signal(master, "STOP");
-    reader.await_master(&nodes, nodes.master(&[leader, third]));
-    later_reader.await_master(&nodes, nodes.master(&[leader, third]));
-    plain.await_master(&nodes, nodes.cluster.leader(third));
 }
 
 #[test]

@@ -147,8 +147,8 @@ fn a_rolling_upgrade_serves_each_kind_of_client() {
         let upgraded = Vec::from_iter(1..=id);
         let first_machine = 30 * id as u8;
         asked.extend(ask_all_but_the_replicas(&nodes, id, first_machine + 1));
-        upgraded.iter().for_each(|id| check_plain_clients(&nodes, *id, &asked));
         check_reader(&nodes, first_machine, id, &upgraded);
+        upgraded.iter().for_each(|id| check_plain_clients(&nodes, *id, &asked));
         if id == 1 {
             an_old_node_hears_of_sentinel_clients(&nodes, 1, 2);
         }
