@@ -26,6 +26,10 @@ pub(crate) struct DevOptions {
     /// The keyspace notifications, in the letters of Redis: KEA for all, Ex for keys that expire
     #[arg(long, value_name = "LETTERS")]
     notify_keyspace_events: Option<KeyspaceEvents>,
+    /// Runs scripts even where no seccomp filter can confine them. A bug in Lua could then let a client
+    /// harm the node's files
+    #[arg(long)]
+    allow_unconfined_scripts: bool,
 }
 
 /// The ports for the other nodes and for operators are this far above those for clients.
@@ -89,6 +93,7 @@ impl DevOptions {
             heartbeat: None,
             scrub_period: None,
             notify_keyspace_events: self.notify_keyspace_events,
+            allow_unconfined_scripts: self.allow_unconfined_scripts,
             access: Default::default(),
             tls: TlsFiles::default(),
             trust: Default::default(),

@@ -71,7 +71,7 @@ impl KeyValueServer {
 
         let advertised = startup.advertised(ports.client_address);
         let sentinel = sentinel_port(ports.sentinels.as_ref(), options, &advertised)?;
-        let proposals = startup.execute_commands(&opened, sentinel);
+        let proposals = startup.execute_commands(&opened, sentinel, ports.client_address.port());
         startup.import_addresses(&opened, remembered);
 
         let admin = startup.run_admin(&opened, &proposals, advertised);
@@ -304,6 +304,7 @@ impl<'a> Startup<'a> {
         &mut self,
         opened: &OpenedNode,
         sentinel: Option<Arc<SentinelPort>>,
+        port: u16,
     ) -> Arc<Proposals> {
         let parts = NodeParts {
             sentinel,
@@ -314,6 +315,8 @@ impl<'a> Startup<'a> {
             authority: self.credentials.authority.clone(),
             allowed_memory: self.memory.allowed,
             max_memory: self.memory.for_data,
+            port,
+            most_clients: self.most_clients(),
         };
         serve::start(parts, self.options, &mut self.tasks)
     }
@@ -352,6 +355,10 @@ impl<'a> Startup<'a> {
         admin
     }
 
+    fn most_clients(&self) -> usize {
+        self.options.max_clients.get().min(self.files)
+    }
+
     fn accept_clients(
         &self,
         listener: TcpListener,
@@ -360,7 +367,7 @@ impl<'a> Startup<'a> {
         stop: &Arc<PlannedStop>,
     ) -> JoinHandle<()> {
         let access = Arc::clone(&self.credentials.access);
-        let most = self.options.max_clients.get().min(self.files);
+        let most = self.most_clients();
         tokio::spawn(clients::accept(
             listener,
             sentinels,

@@ -1,6 +1,7 @@
 //! Knows the commands of Redis that this server has, and translates them into operations of the store.
 
 mod hashes;
+pub(crate) mod info;
 mod keys;
 mod strings;
 pub(crate) mod table;
@@ -49,8 +50,10 @@ pub(crate) struct ScriptCommand<'a> {
 pub(crate) fn find(words: &[&[u8]]) -> Result<&'static CommandSpec, ErrorReply> {
     let mut command = named(words[0]).ok_or_else(|| unknown(words))?;
 
-    let has_subcommands =
-        matches!(command.name, "CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL" | "PUBSUB");
+    let has_subcommands = matches!(
+        command.name,
+        "CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL" | "PUBSUB" | "SLOWLOG" | "LATENCY"
+    );
     if has_subcommands && let Some(second) = words.get(1) {
         command = subcommand(command.name, second)?;
     }

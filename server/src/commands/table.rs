@@ -55,7 +55,7 @@ const fn command(
 }
 
 #[rustfmt::skip]
-pub(crate) static COMMANDS: [CommandSpec; 121] = [
+pub(crate) static COMMANDS: [CommandSpec; 128] = [
     command(Strings, "GET", 2, Read, ONE, "key"),
     command(Strings, "SET", -3, Write, ONE, "key value [NX|XX|IFEQ old] [GET] [EX s|PX ms|EXAT time|PXAT time|KEEPTTL]"),
     command(Strings, "MGET", -2, Read, ALL, "key…"),
@@ -161,7 +161,14 @@ pub(crate) static COMMANDS: [CommandSpec; 121] = [
     command(Connection, "SENTINEL|SLAVES", 3, Other, NONE, "cluster"),
     command(Connection, "SENTINEL|SENTINELS", 3, Other, NONE, "cluster"),
     command(Connection, "CONFIG", -2, Other, NONE, ""),
-    command(Connection, "CONFIG|GET", -3, Other, NONE, "name…"),
+    command(Connection, "CONFIG|GET", -3, Other, NONE, "pattern…"),
+    command(Connection, "SLOWLOG", -2, Other, NONE, ""),
+    command(Connection, "SLOWLOG|GET", -2, Other, NONE, "[count]"),
+    command(Connection, "SLOWLOG|LEN", 2, Other, NONE, ""),
+    command(Connection, "SLOWLOG|RESET", 2, Other, NONE, ""),
+    command(Connection, "LATENCY", -2, Other, NONE, ""),
+    command(Connection, "LATENCY|LATEST", 2, Other, NONE, ""),
+    command(Connection, "LATENCY|HISTOGRAM", -2, Other, NONE, "[command…]"),
     command(Connection, "CLIENT", -2, Other, NONE, ""),
     command(Connection, "CLIENT|ID", 2, Other, NONE, ""),
     command(Connection, "CLIENT|GETNAME", 2, Other, NONE, ""),

@@ -268,6 +268,8 @@ impl<'a> CallLog<'a> {
             }
             Ok((_, ParsedCommand::Wrong(error))) => reply.error(&error),
             Ok((command, _)) => match (command.name, words) {
+                // This ends a forecast. In a real run, `worker.rs` answers.
+                ("INFO", _) => return Err("ERR only the node can answer INFO".to_owned()),
                 ("PING", [_]) => reply.simple("PONG"),
                 ("PING" | "ECHO", [_, text]) => reply.bulk(text),
                 _ => reply.error("ERR This command is not allowed from script"),

@@ -19,7 +19,8 @@ use super::lua::Interpreter;
 use super::timer::{self, TIMED_OUT, timed};
 use super::{CallHandler, ScriptEnd, ScriptEngine, ScriptInput, exceeded};
 use crate::CommandError;
-use crate::resp::{LONGEST_REPLY, RespVersion};
+use crate::commands::info::{InfoSection, chosen_sections};
+use crate::resp::{LONGEST_REPLY, RespReplies, RespVersion};
 use crate::store::entry::encode;
 use crate::store::operation::Text;
 
@@ -30,6 +31,9 @@ const PROCESSOR_TIME: Duration = Duration::from_secs(1);
 const FORECAST_TIME: Duration = Duration::from_millis(50);
 /// How long the node waits for a worker that does not get to run. No client waits longer.
 const PATIENCE: Duration = Duration::from_secs(120);
+/// If so many new workers in a row end before they have their filter, the system probably kills them for it.
+const STARTS: usize = 3;
+const ENDS_EARLY: &str = "their process keeps ending before it has its seccomp filter";
 
 /// What the node asks of an idle worker.
 #[derive(Serialize, Deserialize)]
@@ -47,11 +51,17 @@ enum WorkerMessage<'a> {
 }
 
 /// Runs scripts in a worker, which it starts when it needs one.
-#[derive(Default)]
 pub(crate) struct ScriptWorker {
     idle: Option<WorkerProcess>,
+    /// `--allow-unconfined-scripts`.
+    may_lack_filter: bool,
+    /// Whether the log says already that the last start got no filter.
     has_warned_of_filter: bool,
+    describe_node: DescribeNode,
 }
+
+/// Makes the text of `INFO`.
+pub(crate) type DescribeNode = Box<dyn Fn() -> Vec<InfoSection> + Send>;
 
 struct WorkerProcess {
     child: Child,
@@ -59,6 +69,19 @@ struct WorkerProcess {
 }
 
 impl ScriptWorker {
+    pub(crate) fn new(may_lack_filter: bool, describe_node: DescribeNode) -> ScriptWorker {
+        let mut worker = ScriptWorker {
+            idle: None,
+            may_lack_filter,
+            has_warned_of_filter: false,
+            describe_node,
+        };
+        if let Some(why) = confine::NO_FILTER {
+            worker.warn_of_filter(why);
+        }
+        worker
+    }
+
     /// Sends the task, and returns the worker that has it.
     fn begin(&mut self, task: &WorkerTask<'_>) -> io::Result<WorkerProcess> {
         // The write fails if the worker was killed while it was idle.
@@ -73,44 +96,59 @@ impl ScriptWorker {
         Ok(worker)
     }
 
-    /// Starts a worker that is as confined as the system allows.
+    /// Starts a worker that has its filter, unless the operator allows one without. No failure is remembered,
+    /// because it may have been an accident.
     fn start(&mut self) -> io::Result<WorkerProcess> {
-        let mut worker = WorkerProcess::spawn()?;
-        let missing = match worker.confine(true) {
-            Ok(missing) => missing,
-            // A worker that does not get to run says nothing about the filter.
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
-            // The next worker asks again, because this one may have ended for another reason.
-            Err(_) => {
-                worker.end();
-                worker = WorkerProcess::spawn()?;
-                let why = "the process ended before it had the filter. Check that the system allows the call `seccomp`";
-                MissingConfinement { filter: Some(why.to_owned()), ..worker.confine(false)? }
+        let (worker, missing) = match WorkerProcess::ask_for_filter()? {
+            Some(started) => started,
+            None if self.may_lack_filter => {
+                let mut worker = WorkerProcess::spawn()?;
+                let limits = worker.confine(false)?.limits;
+                (worker, MissingConfinement { limits, filter: Some(ENDS_EARLY.to_owned()) })
             }
+            None => return Err(self.refuse(ENDS_EARLY)),
         };
 
-        self.warn_of(missing);
-        Ok(worker)
-    }
-
-    fn warn_of(&mut self, missing: MissingConfinement) {
+        match missing.filter {
+            None => self.has_warned_of_filter = false,
+            Some(why) if self.may_lack_filter => self.warn_of_filter(&why),
+            Some(why) => return Err(self.refuse(&why)),
+        }
         for limit in missing.limits {
             warn!(
                 limit,
                 "the system refuses a limit for the process of scripts, which runs without it"
             );
         }
+        Ok(worker)
+    }
 
-        if let Some(why) = missing.filter
-            && !self.has_warned_of_filter
-        {
-            self.has_warned_of_filter = true;
-            warn!(
+    fn refuse(&mut self, why: &str) -> io::Error {
+        self.warn_of_filter(why);
+        io::Error::new(io::ErrorKind::Unsupported, refusal(why))
+    }
+
+    fn warn_of_filter(&mut self, why: &str) {
+        match std::mem::replace(&mut self.has_warned_of_filter, true) {
+            true => {}
+            false if self.may_lack_filter => warn!(
                 why,
                 "scripts run without a seccomp filter, so a bug in Lua could let a client harm the node's files"
-            );
+            ),
+            false => warn!("{}", refusal(why)),
         }
     }
+}
+
+fn refusal(why: &str) -> String {
+    let remedy = match confine::NO_FILTER {
+        Some(_) => "Start the node",
+        None => "Let the node make the system call `seccomp`, or start it",
+    };
+    format!(
+        "this node runs no scripts, because it cannot confine them: {why}. \
+         {remedy} with --allow-unconfined-scripts if you trust all its clients"
+    )
 }
 
 impl ScriptEngine for ScriptWorker {
@@ -124,9 +162,23 @@ impl ScriptEngine for ScriptWorker {
 
     fn run(&mut self, script: &ScriptInput<'_>, call: CallHandler<'_>) -> ScriptEnd {
         let mut worker = self.begin(&WorkerTask::Run(script.clone())).map_err(|error| {
+            if error.kind() == io::ErrorKind::Unsupported {
+                return format!("ERR {error}");
+            }
             warn!(%error, "cannot start the process for scripts");
             format!("ERR cannot start the process for scripts: {error}")
         })?;
+
+        // `INFO` describes this node, so it is not among the calls that the other nodes repeat.
+        let mut info = None;
+        let call: CallHandler<'_> = &mut |protocol, words| match words {
+            [name, asked @ ..] if name.eq_ignore_ascii_case(b"INFO") => {
+                let mut reply = RespReplies::new(protocol);
+                reply.bulk(chosen_sections(info.get_or_insert_with(&self.describe_node), asked));
+                Ok(reply.bytes)
+            }
+            _ => call(protocol, words),
+        };
 
         // Only a worker whose script has come to its end is kept. Dropping any other kills it.
         match worker.converse(call) {
@@ -162,6 +214,20 @@ impl WorkerProcess {
         command.env("MALLOC_ARENA_MAX", "1").stdout(Stdio::null()).stderr(Stdio::null());
         let child = command.stdin(OwnedFd::from(theirs)).spawn()?;
         Ok(WorkerProcess { child, link: BufReader::new(ours) })
+    }
+
+    /// Starts a worker that asks for a filter. `None` if each of several ends before it can answer.
+    fn ask_for_filter() -> io::Result<Option<(WorkerProcess, MissingConfinement)>> {
+        for _ in 0..STARTS {
+            let mut worker = WorkerProcess::spawn()?;
+            match worker.confine(true) {
+                Ok(missing) => return Ok(Some((worker, missing))),
+                // A worker that does not get to run says nothing about the filter.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
+                Err(_) => {}
+            }
+        }
+        Ok(None)
     }
 
     /// The first exchange with a new worker.

@@ -65,6 +65,10 @@ impl ClosedClients {
         LABELS.into_iter().zip(self.tallies().map(|tally| tally.total))
     }
 
+    pub(super) fn total(&self, reason: CloseReason) -> u64 {
+        self.tallies()[reason as usize].total
+    }
+
     fn tallies(&self) -> MutexGuard<'_, [CloseTally; LABELS.len()]> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

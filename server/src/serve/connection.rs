@@ -12,8 +12,10 @@ use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Instant;
 
 use quorate::ReadLevel;
+use smallvec::SmallVec;
 
 use super::access::ClientAccess;
 use super::budget::{ClientAccount, Holding};
@@ -76,6 +78,8 @@ pub(super) struct Connection {
     pub(super) is_sent_away: bool,
     /// The node has caught up with the cluster since the requests at hand arrived, and since their last write.
     pub(super) has_caught_up: bool,
+    /// The commands whose time is not counted yet.
+    untimed: SmallVec<[&'static CommandSpec; 4]>,
 }
 
 /// Serves the client until it leaves, or until the server stops. A stopping server still answers the
@@ -97,6 +101,8 @@ pub(super) async fn serve(
             }
         }
     }
+
+    connection.proposals.counters.note_traffic(socket.traffic);
 
     // The subscriptions end now, because a slow client can make the closing take long.
     drop(connection);
@@ -139,6 +145,7 @@ impl Connection {
             is_overdue: false,
             is_sent_away: false,
             has_caught_up: false,
+            untimed: SmallVec::new(),
         }
     }
 
@@ -158,6 +165,7 @@ impl Connection {
         let mut requests = Vec::new();
         let mut answered_bytes = 0;
         while !self.is_over {
+            self.proposals.counters.note_traffic(std::mem::take(&mut socket.traffic));
             if answered_bytes == requests.len() {
                 answered_bytes = 0;
                 self.take_requests(socket, &mut requests)?;
@@ -230,11 +238,13 @@ impl Connection {
         account: &ClientAccount,
         stop: &mut ConnectionStop<'_>,
     ) -> io::Result<usize> {
+        let began = Instant::now();
         let answered_bytes = if stop.is_out_of_time() {
             self.refuse_all(requests)
         } else {
             socket.exchange_during(pin!(self.answer(requests))).await?
         };
+        self.proposals.counters.share_time(&std::mem::take(&mut self.untimed), began.elapsed());
 
         if stop.is_extended() && self.is_in_transaction() {
             stop.extend();
@@ -248,6 +258,11 @@ impl Connection {
         account.hold(Holding::Replies, 0);
         socket.send(std::mem::take(&mut self.replies.bytes))?;
         Ok(answered_bytes)
+    }
+
+    pub(super) fn count(&mut self, command: &'static CommandSpec) {
+        self.proposals.counters.count(command);
+        self.untimed.push(command);
     }
 
     /// Whether the client has sent `WATCH` or `MULTI`, and not yet their end.

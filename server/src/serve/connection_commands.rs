@@ -8,6 +8,7 @@ use quorate::ReadLevel;
 use super::catalogue;
 use super::connection::Connection;
 use super::transaction::{Transaction, WatchList};
+use crate::commands::info::chosen_sections;
 use crate::commands::{ErrorReply, REDIS_VERSION, SYNTAX, keyword, shown, wrong_arguments};
 use crate::resp::RespVersion;
 use crate::resp::request::integer;
@@ -22,6 +23,9 @@ impl Connection {
             ("HELLO", _) => self.greet(arguments),
             ("PING", [_, _, ..]) => Err(wrong_arguments(name)),
             ("EXEC", _) => Err("ERR EXEC without MULTI".to_owned()),
+            ("CONFIG|GET", [_, patterns @ ..]) => {
+                self.proposals.show_settings(patterns, &mut self.replies)
+            }
             _ if name.starts_with("COMMAND") => {
                 catalogue::describe(name, arguments.get(1..).unwrap_or_default(), &mut self.replies)
             }
@@ -47,8 +51,14 @@ impl Connection {
             ("CLIENT|ID", _) => self.replies.integer(self.id.cast_signed()),
             ("CLIENT|GETNAME", _) if self.name.is_empty() => self.replies.null(),
             ("CLIENT|GETNAME", _) => self.replies.bulk(&self.name),
-            ("CONFIG|GET", [_, names @ ..]) => self.show_settings(names),
-            ("INFO", sections) => self.replies.text(&self.proposals.info(self.address, sections)),
+            ("INFO", asked) => {
+                let sections = self.proposals.info(self.proposals.is_reader(self.address));
+                self.replies.text(&chosen_sections(&sections, asked));
+            }
+            // The node records neither slow commands nor latencies, as its settings say.
+            ("SLOWLOG|GET", [_] | [_, _]) | ("LATENCY|LATEST", _) => self.replies.array(0),
+            ("SLOWLOG|LEN", _) => self.replies.integer(0),
+            ("LATENCY|HISTOGRAM", _) => self.replies.map(0),
             ("ROLE", _) => self.proposals.answer_role(self.address, &mut self.replies),
             _ => return false,
         }
@@ -84,6 +94,7 @@ impl Connection {
                 self.watched = WatchList::default();
             }
             ("UNWATCH", _) => self.watched = WatchList::default(),
+            ("SLOWLOG|RESET", _) => {}
             ("READONLY", _) => self.level = ReadLevel::Stale,
             ("READWRITE", _) => self.level = self.proposals.reads,
             ("AUTH", [_]) if !self.access.has_password() => {
@@ -188,37 +199,6 @@ impl Connection {
         }
         self.is_admitted.store(true, Relaxed);
         Ok(())
-    }
-
-    /// `CONFIG GET`: `redis-benchmark` asks how the server saves its data. A name may end with `*`.
-    fn show_settings(&mut self, names: &[&[u8]]) {
-        let most = self.proposals.shown_max_memory().to_string();
-        let events = self.proposals.store.subscribers().events.to_string();
-        let settings = [
-            ("appendonly", "yes"),
-            ("appendfsync", "always"),
-            ("save", ""),
-            ("maxmemory", &most),
-            ("maxmemory-policy", "noeviction"),
-            ("databases", "16"),
-            ("notify-keyspace-events", &events),
-        ];
-
-        let is_asked = |name: &str| names.iter().any(|asked| names_setting(asked, name.as_bytes()));
-        let found: Vec<_> = settings.into_iter().filter(|(name, _)| is_asked(name)).collect();
-
-        self.replies.map(found.len());
-        for (name, value) in found {
-            self.replies.bulk(name);
-            self.replies.bulk(value);
-        }
-    }
-}
-
-fn names_setting(asked: &[u8], name: &[u8]) -> bool {
-    match asked.strip_suffix(b"*") {
-        Some(start) => name.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start)),
-        None => name.eq_ignore_ascii_case(asked),
     }
 }
 

@@ -57,7 +57,7 @@ impl Connection {
                     continue;
                 }
             };
-            self.proposals.counters.count(command);
+            self.count(command);
 
             let is_admitted = self.is_admitted();
             let only_listens = self.only_listens();
@@ -155,7 +155,7 @@ impl Connection {
         }
 
         for (command, _) in &ends[..answered] {
-            self.proposals.counters.count(command);
+            self.count(command);
         }
         let (_, answered_end) = ends[answered - 1];
         answered_end

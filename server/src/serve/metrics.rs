@@ -140,8 +140,8 @@ impl Proposals {
             all.register(name, help, ConstCounter::new(count));
         }
 
-        let commands = labelled("command", counters.commands());
-        all.register("commands", "Commands of Redis clients", commands);
+        let calls = counters.commands().map(|(name, calls, _)| (name.to_lowercase(), calls));
+        all.register("commands", "Commands of Redis clients", labelled("command", calls));
         let closed = labelled("reason", counters.closed.totals());
         all.register("closed_clients", "Clients whose connection the node has closed", closed);
     }

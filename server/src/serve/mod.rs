@@ -9,6 +9,7 @@ mod catalogue;
 pub(crate) mod certificate;
 pub(crate) mod clients;
 mod closings;
+mod config;
 mod connection;
 mod connection_commands;
 mod counters;
@@ -52,10 +53,12 @@ use tokio::task::JoinSet;
 use self::budget::ClientBudget;
 use self::certificate::AuthorityExpiry;
 use self::counters::ClientCounters;
+use self::info::ServerFacts;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
 use self::sentinel::Sentinel;
 use self::sentinel_port::SentinelPort;
+use crate::script::worker::ScriptWorker;
 use crate::store::Store;
 use crate::time::ClusterClock;
 
@@ -71,6 +74,9 @@ pub(crate) struct NodeParts {
     /// The bytes for the whole process, and for the data.
     pub(crate) allowed_memory: u64,
     pub(crate) max_memory: u64,
+    /// The port for data, and the most clients at a time.
+    pub(crate) port: u16,
+    pub(crate) most_clients: usize,
 }
 
 /// Starts the tasks that execute commands, and those that look after expiry and subscribers.
@@ -79,8 +85,18 @@ pub(crate) fn start(
     options: &ServeOptions,
     tasks: &mut JoinSet<()>,
 ) -> Arc<Proposals> {
-    let NodeParts { node, service, sentinel, store, clock, authority, allowed_memory, max_memory } =
-        parts;
+    let facts = ServerFacts::new(parts.port, parts.most_clients);
+    let NodeParts {
+        node,
+        service,
+        sentinel,
+        store,
+        clock,
+        authority,
+        allowed_memory,
+        max_memory,
+        ..
+    } = parts;
     let (scripts, jobs) = mpsc::unbounded_channel();
     let sentinel = Sentinel::new(node.id(), service, sentinel, Arc::clone(store.subscribers()));
 
@@ -95,6 +111,7 @@ pub(crate) fn start(
         has_caught_up: false.into(),
         patience: caller::PATIENCE.max(4 * options.election_timeout),
         counters: ClientCounters::new(),
+        facts,
         writers: Default::default(),
         readers: Default::default(),
         scripts,
@@ -110,6 +127,11 @@ pub(crate) fn start(
     tasks.spawn(seekers::watch_cluster(Arc::clone(&proposals), options.election_timeout));
     tasks.spawn(gathering::share_entries(Arc::clone(&proposals)));
     tasks.spawn(gathering::share_reads(Arc::clone(&proposals)));
-    tasks.spawn(scripts::run(Arc::clone(&proposals), jobs));
+    tasks.spawn(info::sample_load(Arc::clone(&proposals)));
+
+    let described = Arc::clone(&proposals);
+    let describe = Box::new(move || described.info(false));
+    let worker = ScriptWorker::new(options.allow_unconfined_scripts, describe);
+    tasks.spawn(scripts::run(Arc::clone(&proposals), jobs, worker));
     proposals
 }

@@ -93,6 +93,10 @@ pub(crate) struct ServeOptions {
     /// KEA for all, Ex for keys that expire
     #[arg(long, value_name = "LETTERS")]
     pub(crate) notify_keyspace_events: Option<KeyspaceEvents>,
+    /// Runs scripts even where no seccomp filter can confine them. A bug in Lua could then let a client
+    /// harm the node's files
+    #[arg(long)]
+    pub(crate) allow_unconfined_scripts: bool,
     #[command(flatten)]
     pub(crate) access: AccessFiles,
     #[command(flatten)]

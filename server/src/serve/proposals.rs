@@ -16,6 +16,7 @@ pub(crate) use super::caller::{Caller, Unanswered};
 use super::certificate::AuthorityExpiry;
 use super::counters::ClientCounters;
 use super::group_queue::GroupQueue;
+use super::info::ServerFacts;
 use super::scripts::{QueuedJob, ScriptTime};
 use super::sentinel::Sentinel;
 use super::subscriptions::MessageTurns;
@@ -40,6 +41,7 @@ pub(crate) struct Proposals {
     /// How long a client waits while the cluster commits nothing.
     pub(super) patience: Duration,
     pub(super) counters: ClientCounters,
+    pub(super) facts: ServerFacts,
     pub(super) writers: GroupQueue<Vec<u8>>,
     pub(super) readers: GroupQueue<()>,
     pub(super) scripts: mpsc::UnboundedSender<QueuedJob>,

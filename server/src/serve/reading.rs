@@ -39,6 +39,7 @@ impl Proposals {
             if caller.is_transaction {
                 let commands = data.begin_transaction(reads, &mut run).unwrap_or_default();
                 commands.iter().for_each(|read| data.read(read, &mut run));
+                self.counters.note_lookups(data.hits_and_misses(caller.database, commands));
                 if let Some(abort) = run.abort() {
                     run.replies.bytes = abort;
                 }
@@ -51,6 +52,7 @@ impl Proposals {
                 data.read(&reads[count], &mut run);
                 count += 1;
             }
+            self.counters.note_lookups(data.hits_and_misses(caller.database, &reads[..count]));
             count
         });
         Ok((run.replies.bytes, count))

@@ -116,9 +116,9 @@ impl Proposals {
 pub(super) async fn run(
     proposals: Arc<Proposals>,
     mut arrivals: mpsc::UnboundedReceiver<QueuedJob>,
+    mut worker: ScriptWorker,
 ) {
     let mut queue = VecDeque::new();
-    let mut worker = ScriptWorker::default();
     let mut planner = ForecastPlanner::default();
 
     loop {

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use super::connection::Connection;
-use super::sentinel::Sentinel;
-use super::sentinel_view::{SentinelView, run_id};
-use crate::commands::{self, REDIS_VERSION, keyword, shown};
+use super::proposals::Proposals;
+use super::sentinel_view::SentinelView;
+use crate::commands::info::chosen_sections;
+use crate::commands::{self, keyword, shown};
 use crate::store::keyspace_events::KeyspaceEvents;
 use crate::store::subscribers::Subscribers;
 
@@ -39,19 +40,13 @@ impl SentinelPort {
         SentinelPort { address, subscribers }
     }
 
-    fn info(&self, sentinel: &Sentinel, view: &SentinelView, asked: &[&[u8]]) -> String {
-        let server = [
-            format!("redis_version:{REDIS_VERSION}"),
-            format!("quorate_version:{}", env!("CARGO_PKG_VERSION")),
-            "redis_mode:sentinel".to_owned(),
-            format!("process_id:{}", std::process::id()),
-            format!("run_id:{}", run_id(sentinel.me)),
-            format!("tcp_port:{}", self.address.rsplit(':').next().unwrap_or_default()),
-        ];
+    fn info(&self, proposals: &Proposals, view: &SentinelView, asked: &[&[u8]]) -> String {
+        let port = self.address.rsplit(':').next().unwrap_or_default();
+        let server = proposals.server_lines("sentinel", port);
 
         let master = format!(
             "master0:name={},status={},address={},slaves={},sentinels={}",
-            sentinel.service,
+            proposals.sentinel.service,
             if view.address().is_up { "ok" } else { "sdown" },
             view.address().address,
             view.nodes.len() - 1,
@@ -69,8 +64,8 @@ impl SentinelPort {
             "sentinel_simulate_failure_flags:0",
             &master,
         ];
-        let sentinel = sentinel.map(str::to_owned);
-        super::info::chosen_sections(&[("Server", &server), ("Sentinel", &sentinel)], asked)
+        let sentinel = sentinel.map(str::to_owned).into();
+        chosen_sections(&[("Server", server), ("Sentinel", sentinel)], asked)
     }
 }
 
@@ -98,7 +93,7 @@ impl Connection {
         match keyword(words[0], &["SENTINEL", "INFO", "ROLE"]) {
             Some("SENTINEL") => self.consult_sentinel(&words[1..]).await,
             Some("INFO") => {
-                self.replies.bulk(port.info(&self.proposals.sentinel, &view, &words[1..]));
+                self.replies.bulk(port.info(&self.proposals, &view, &words[1..]));
             }
             Some(_) => {
                 self.replies.array(2);
@@ -114,7 +109,7 @@ impl Connection {
         }
 
         if let Ok(command) = commands::find(words) {
-            self.proposals.counters.count(command);
+            self.count(command);
         }
         true
     }

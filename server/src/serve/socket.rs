@@ -74,6 +74,8 @@ pub(super) struct ClientSocket {
     is_inside_reply: bool,
     /// TLS may hold bytes that it has accepted.
     is_unflushed: bool,
+    /// The bytes from the client and for it, which the node has not counted yet.
+    pub(super) traffic: [u64; 2],
 }
 
 /// Bytes that come at the end, and go at the beginning.
@@ -139,6 +141,7 @@ impl ClientSocket {
             late_input: None,
             is_inside_reply: false,
             is_unflushed: false,
+            traffic: [0, 0],
         }
     }
 
@@ -199,6 +202,7 @@ impl ClientSocket {
 
     /// Queues whole replies, and sends what the system takes at once.
     pub(super) fn send(&mut self, replies: Vec<u8>) -> io::Result<()> {
+        self.traffic[1] += replies.len() as u64;
         match self.output.rest() {
             [] => self.output = ByteQueue { bytes: replies, start: 0 },
             _ => self.output.bytes.extend_from_slice(&replies),
@@ -364,6 +368,7 @@ impl ClientSocket {
             return Ok(false);
         };
 
+        self.traffic[0] += (self.input.bytes.len() - before) as u64;
         match read {
             Ok(0) => self.has_left.store(true, Relaxed),
             Ok(_) if self.is_deaf => self.set_aside(before),

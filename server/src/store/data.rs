@@ -32,6 +32,8 @@ pub(crate) struct Data {
     pub(super) scripts: ScriptCache,
     pub(super) reservations: Vec<KeyReservation>,
     pub(super) outbox: Outbox,
+    /// For `statistics.rs`. No snapshot has it.
+    pub(super) expired: u64,
 }
 
 impl Data {
@@ -109,7 +111,9 @@ impl Data {
     /// Moves both clocks to the time of an entry, and drops what has waited for too long.
     pub(super) fn begin_entry(&mut self, stamp: LeaderStamp) {
         self.notify_expired(stamp.time);
+        let keys = self.len();
         self.advance(stamp.time);
+        self.expired += (keys - self.len()) as u64;
 
         let time = self.time();
         let wall = stamp.wall.saturating_add(time - stamp.time);

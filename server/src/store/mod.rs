@@ -30,6 +30,7 @@ pub(crate) mod replay;
 pub(crate) mod restore;
 pub(crate) mod script_cache;
 mod snapshot;
+mod statistics;
 mod string_value;
 pub(crate) mod strings;
 pub(crate) mod subscribers;

@@ -57,8 +57,7 @@ const SUBSCRIBING: &[&str] = &[
     "PUNSUBSCRIBE a*", "PUNSUBSCRIBE [b-c] k", "PING", "PING v", "GET k", "SUBSCRIBE", "NOSUCH",
 ];
 /// Their replies describe the server or the connection, or are random. Other tests cover them.
-const UNCOMPARED: &str =
-    "info role sentinel config command client quit reset readonly readwrite time randomkey";
+const UNCOMPARED: &str = "info role sentinel config command client quit reset readonly readwrite time randomkey slowlog latency";
 /// Each matches at most one key, because the order of keys differs.
 const PATTERNS: [&str; 7] = ["a", "a?b", "*c", "[^a-b]", "\\a", "a*b", "[b-b"];
 #[rustfmt::skip]

@@ -17,6 +17,7 @@ mod for_programs;
 mod ghosts;
 mod hanging_disks;
 mod healing;
+mod info;
 mod keyspace;
 mod kubernetes;
 mod leaks;

@@ -6,18 +6,22 @@
     target_pointer_width = "64"
 ))]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use nix::sys::signal::{SIGCONT, SIGKILL, SIGSTOP, kill};
 use nix::unistd::Pid;
+use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, TargetArch};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, QUORATE, eventually};
 
 const WARNING: &str = "scripts run without a seccomp filter";
+const REFUSAL: &str = "this node runs no scripts, because it cannot confine them";
+const FLAG: &str = "--allow-unconfined-scripts";
 const NOBODY: u32 = 65_534;
 
 /// A field of the status of a process or a thread.
@@ -152,8 +156,47 @@ fn the_limits_hold_under_the_filter_even_after_the_process_was_stopped() {
     assert!(!cluster.log(1).contains(WARNING));
 }
 
-/// Runs a node whose calls of `seccomp` meet this action. Each limit ends a process, so several ask for a filter.
-fn scripts_work_with_one_warning(action: SeccompAction) {
+/// Kills the next child of the node, and returns it.
+fn kill_next_child(node: u32, mut seen: BTreeSet<i32>) -> Pid {
+    let began = std::time::Instant::now();
+    loop {
+        let mut new = numbers_in("/proc").into_iter().filter(|id| seen.insert(*id));
+        if let Some(child) = new.find(|id| status(id, "PPid:") == Some(node.to_string())) {
+            kill(Pid::from_raw(child), SIGKILL).unwrap();
+            return Pid::from_raw(child);
+        }
+        assert!(began.elapsed().as_secs() < 120, "the node starts no process");
+    }
+}
+
+#[test]
+fn a_process_that_is_killed_as_it_starts_has_a_confined_successor() {
+    for flags in [&[][..], &[FLAG]] {
+        let mut cluster = Cluster::plan_founding("killed", &[1]);
+        cluster.add_arguments(1, flags);
+        cluster.start_all();
+        let mut client = Client::new(cluster.port(1));
+
+        let mut number = 0;
+        eventually("a kill comes before the filter", || {
+            number += 1;
+            let (node, seen) = (cluster.process_id(1), numbers_in("/proc").into_iter().collect());
+            let killer = std::thread::spawn(move || kill_next_child(node, seen));
+            let reply = client.eval_patiently(&format!("return {number}"), "0");
+            let killed = killer.join().unwrap();
+
+            // After a later kill, the script fails, or its process has no successor yet.
+            let successor = (reply == format!(":{number}\r\n")).then(|| worker(&cluster));
+            let successor = successor.filter(|it| *it != killed)?;
+            assert_both_threads_are_filtered(&cluster, successor);
+            Some(())
+        });
+        assert!(!cluster.log(1).contains(WARNING) && !cluster.log(1).contains(REFUSAL));
+    }
+}
+
+/// Runs a node whose calls of `seccomp` meet this action.
+fn scripts_need_the_flag(action: SeccompAction) {
     let rules = [(libc::SYS_seccomp, Vec::new())].into();
     let outer = SeccompFilter::new(rules, SeccompAction::Allow, action, TargetArch::x86_64);
     let outer: BpfProgram = outer.unwrap().try_into().unwrap();
@@ -164,27 +207,56 @@ fn scripts_work_with_one_warning(action: SeccompAction) {
         let mut cluster = Cluster::found("outer", &[1]);
         let mut client = Client::new(cluster.port(1));
 
-        assert_eq!(client.eval_patiently("return redis.call('incr', 'n')", "0"), ":1\r\n");
+        for _ in 0..2 {
+            let reply = client.eval_patiently("return redis.call('incr', 'n')", "0");
+            assert!(reply.starts_with(&format!("-ERR {REFUSAL}")), "{reply}");
+            assert!(reply.contains("`seccomp`") && reply.contains(FLAG), "{reply}");
+        }
+        assert_eq!(client.insist("INCR n"), ":1\r\n");
+        cluster.stop(1);
+
+        cluster.add_arguments(1, &[FLAG]);
+        cluster.start_all();
+        let mut client = Client::new(cluster.port(1));
+        assert_eq!(client.eval_patiently("return redis.call('incr', 'n')", "0"), ":2\r\n");
         assert!(!has_own_filter(&cluster, worker(&cluster).as_raw()));
+        // Each limit ends a process, so several ask for a filter.
         assert_limits_hold(&mut client);
 
         cluster.stop(1);
-        assert_eq!(cluster.log(1).matches(WARNING).count(), 1);
+        assert_eq!([REFUSAL, WARNING].map(|it| cluster.log(1).matches(it).count()), [1, 1]);
     });
     test.join().unwrap();
 }
 
 #[test]
-fn scripts_work_where_the_system_kills_the_process_that_asks_for_a_filter() {
-    scripts_work_with_one_warning(SeccompAction::KillProcess);
+fn scripts_need_the_flag_where_the_system_kills_the_process_that_asks_for_a_filter() {
+    scripts_need_the_flag(SeccompAction::KillProcess);
 }
 
 #[test]
-fn scripts_work_where_the_system_kills_only_the_thread_that_asks() {
-    scripts_work_with_one_warning(SeccompAction::KillThread);
+fn scripts_need_the_flag_where_the_system_kills_only_the_thread_that_asks() {
+    scripts_need_the_flag(SeccompAction::KillThread);
 }
 
 #[test]
-fn scripts_work_where_the_system_has_no_seccomp() {
-    scripts_work_with_one_warning(SeccompAction::Errno(libc::ENOSYS.cast_unsigned()));
+fn scripts_need_the_flag_where_the_system_has_no_seccomp() {
+    scripts_need_the_flag(SeccompAction::Errno(libc::ENOSYS.cast_unsigned()));
+}
+
+/// Each process ends as it starts, because it inherits a limit that leaves it no stack.
+#[test]
+fn scripts_work_again_once_their_processes_can_start() {
+    let cluster = Cluster::found("again", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let node = rustix::process::Pid::from_raw(cluster.process_id(1).cast_signed());
+
+    let usual = getrlimit(Resource::Stack);
+    prlimit(node, Resource::Stack, Rlimit { current: Some(4 << 10), ..usual }).unwrap();
+    let reply = client.eval_patiently("return 1", "0");
+    assert!(reply.starts_with("-ERR"), "{reply}");
+
+    prlimit(node, Resource::Stack, usual).unwrap();
+    assert_eq!(client.eval_patiently("return 1", "0"), ":1\r\n");
+    assert_both_threads_are_filtered(&cluster, worker(&cluster));
 }

@@ -132,7 +132,7 @@ fn many_keys_that_end_at_once_are_removed_in_slices() {
     scope(|scope| {
         scope.spawn(|| {
             let mut watcher = Client::new(cluster.port(1));
-            while !is_over.load(Relaxed) && watcher.call("INFO").contains("db0") {
+            while !is_over.load(Relaxed) && watcher.call("INFO").contains("# Keyspace") {
                 sleep(Duration::from_millis(5));
             }
         });

@@ -12,7 +12,7 @@ use super::timer;
 /// The memory of the whole worker: the interpreter's, and a request and a reply on their way.
 const MOST_BYTES: u64 = 512 << 20;
 
-/// What the system has refused. Scripts run without it.
+/// What the system has refused.
 #[derive(Serialize, Deserialize)]
 pub(super) struct MissingConfinement {
     pub(super) limits: Vec<String>,
@@ -28,7 +28,7 @@ pub(super) fn without_filter() -> MissingConfinement {
 /// Sets the resource limits, and a seccomp filter for all threads. Of all open files, only `socket` stays usable.
 /// Every other thread must have begun its work, because the start of a thread needs forbidden calls.
 ///
-/// A system may kill the process for this. The node then starts another, which calls [`without_filter`].
+/// A system may kill the process for this.
 pub(super) fn with_filter(socket: RawFd) -> MissingConfinement {
     let ask = move || {
         let limits = limit_resources();
@@ -70,6 +70,9 @@ fn limit_resources() -> Vec<String> {
     refused
 }
 
+/// Why no process of this program can get a filter, if that is so.
+pub(super) const NO_FILTER: Option<&str> = seccomp::NO_FILTER;
+
 // Another processor or C library makes other calls, which nobody has checked. `Cargo.toml` has the same condition.
 #[cfg(all(
     target_os = "linux",
@@ -86,7 +89,10 @@ mod seccomp;
     target_pointer_width = "64"
 )))]
 mod seccomp {
+    const WHY: &str = "the server has a filter only for Linux on x86-64 with glibc";
+    pub(super) const NO_FILTER: Option<&str> = Some(WHY);
+
     pub(super) fn apply(_socket: std::os::fd::RawFd) -> Result<(), &'static str> {
-        Err("the server has a filter only for Linux on x86-64 with glibc")
+        Err(WHY)
     }
 }

@@ -8,6 +8,8 @@ use seccompiler::{
     SeccompFilter, SeccompRule, TargetArch,
 };
 
+pub(super) const NO_FILTER: Option<&str> = None;
+
 /// These are allowed with any arguments.
 const HARMLESS: &[i64] = &[
     // Memory, and the allocator's lock.
