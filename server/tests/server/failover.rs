@@ -15,6 +15,7 @@ use crate::sentinel_port::{Sentinels, others};
 
 const TARGET: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target");
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/libraries");
+const FAULTS: &[&str] = &["KILL", "KILL", "partition", "removal"];
 
 /// What one loop has seen.
 #[derive(Clone, Copy, Default)]
@@ -95,8 +96,8 @@ impl LibraryWriter {
     }
 }
 
-/// `libraries` has the name and the command of each writer.
-fn survive(libraries: &[(&str, &str)], mut nodes: Sentinels, loops: usize) {
+/// `libraries` has the name and the command of each writer. `faults` follow the transfers and stops.
+fn survive(libraries: &[(&str, &str)], mut nodes: Sentinels, loops: usize, faults: &[&str]) {
     let start = |(name, command): &(&str, &str)| LibraryWriter::start(name, command, &nodes, loops);
     let writers: Vec<_> = libraries.iter().map(start).collect();
     let recover = |event: &str, may_double| {
@@ -112,7 +113,7 @@ fn survive(libraries: &[(&str, &str)], mut nodes: Sentinels, loops: usize) {
         writers.iter().for_each(|writer| writer.wait_for_writes(15));
     }
     recover("20 transfers", false);
-    let events = ["TERM"; 20].into_iter().chain(["KILL", "KILL", "partition", "removal"]);
+    let events = ["TERM"; 20].into_iter().chain(faults.iter().copied());
     for (number, event) in events.enumerate() {
         nodes.wait_until_whole();
         let master = nodes.master(&[1, 2, 3]);
@@ -139,15 +140,20 @@ fn survive(libraries: &[(&str, &str)], mut nodes: Sentinels, loops: usize) {
 fn clients_in_python_and_node_double_no_write_at_a_planned_change() {
     if let Ok(own) = std::env::var("QUORATE_WRITERS") {
         let writers = own.split(';').map(|it| it.split_once('=').expect("it is NAME=COMMAND"));
-        return survive(&writers.collect::<Vec<_>>(), Sentinels::start("word"), 4);
+        return survive(&writers.collect::<Vec<_>>(), Sentinels::start("word"), 4, FAULTS);
     }
     let python = r#""$TARGET/client-libraries/python/bin/python" -B writer.py"#;
     let node = "node writer.test.cjs";
-    survive(
-        &[("redis-py", python), ("ioredis", node), ("node-redis", node)],
-        Sentinels::start("word"),
-        5,
-    );
+    let libraries = [("redis-py", python), ("ioredis", node), ("node-redis", node)];
+    survive(&libraries, Sentinels::start("word"), 5, FAULTS);
+}
+
+/// After a broken connection, these libraries send a transaction without its `WATCH`. So no fault follows.
+#[test]
+#[ignore = "a stage of .ci/long"]
+fn clients_in_node_lose_no_update_under_watch_at_a_planned_change() {
+    let node = "node watcher.test.cjs";
+    survive(&[("ioredis", node), ("node-redis", node)], Sentinels::start("word"), 4, &[]);
 }
 
 /// They read from no replica, which needs `--sentinel`.
@@ -156,7 +162,7 @@ fn clients_in_python_and_node_double_no_write_at_a_planned_change() {
 fn clients_of_the_port_for_data_double_no_write_at_a_planned_change() {
     let node = "node writer.test.cjs";
     let libraries = [("node-redis", node), ("go-redis", r#""$TARGET/go-writer""#)];
-    survive(&libraries, Sentinels::at_the_ports_for_data(""), 4);
+    survive(&libraries, Sentinels::at_the_ports_for_data(""), 4, FAULTS);
 }
 
 #[test]
@@ -164,7 +170,7 @@ fn clients_of_the_port_for_data_double_no_write_at_a_planned_change() {
 fn clients_in_go_double_no_write_at_a_planned_change() {
     let go = r#""$TARGET/go-writer""#;
     // Debian's go-redis sends no password to a Sentinel.
-    survive(&[("go-redis", go), ("redigo", go)], Sentinels::start(""), 5);
+    survive(&[("go-redis", go), ("redigo", go)], Sentinels::start(""), 5, FAULTS);
 }
 
 #[test]
