@@ -102,6 +102,7 @@ impl Handle {
     /// # Errors
     /// [`ProposeError`] says whether the command may have been applied, and what to do next.
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Applied, ProposeError> {
+        let _in_flight = self.proposer.writes.begin()?;
         let entry = sessions::plain(command.into());
         self.propose_entry(entry, &BegunCommand::default(), None).await
     }
@@ -114,7 +115,11 @@ impl Handle {
     /// time.
     pub async fn open_session(&self) -> Result<Session, ProposeError> {
         let opened = self.propose_entry(sessions::open(), &BegunCommand::default(), None).await?;
-        Ok(Session::new(SessionId(opened.entry.index.0), self.sessions.limits))
+        Ok(Session::new(
+            SessionId(opened.entry.index.0),
+            self.sessions.limits,
+            &self.sessions.long_answers,
+        ))
     }
 
     /// Like [`Handle::open_session`], but retries until the deadline, for example while there is no leader.

@@ -82,9 +82,19 @@ impl Handle {
         term: Term,
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
+        let _in_flight = self.proposer.writes.begin()?;
+        self.settle_in(term, command.into()).await
+    }
+
+    /// Like [`Handle::propose_in`], for a write that is in flight already.
+    pub(super) async fn settle_in(
+        &self,
+        term: Term,
+        command: Vec<u8>,
+    ) -> Result<Applied, ProposeError> {
         use ProposeError::{HandingOver, Lost, Overloaded};
 
-        let entry = sessions::plain(command.into());
+        let entry = sessions::plain(command);
         loop {
             match self.propose_entry(entry.clone(), &BegunCommand::default(), Some(term)).await {
                 Err(HandingOver | Lost | Overloaded) => sleep(PAUSE).await,

@@ -49,7 +49,7 @@ pub enum MemberError {
     /// Nothing happened. No leader could be asked.
     #[error("nothing was changed, because no leader could be asked: try again")]
     NoLeader,
-    /// Another change was requested while this one waited for its new voters to catch up.
+    /// While this change waited for its new voters to catch up, another one has undone it, or a part of it.
     #[error("{}", ChangeError::Replaced)]
     Replaced,
     /// The leader stopped, lost its leadership or its connection before the change was complete.
@@ -113,6 +113,17 @@ impl MemberChange {
 
         let learners = after.learners.iter().copied().filter(|id| !present.voters.contains(id));
         Some(Target { voters: present.voters.clone(), learners: learners.collect() })
+    }
+
+    /// Whether these members have all that this change asks for. A learner may have been promoted since.
+    pub(super) fn is_part_of(&self, Target { voters, learners }: &Target) -> bool {
+        let is_member = |id: &NodeId| voters.contains(id) || learners.contains(id);
+        let mut new_voters =
+            self.add.keys().filter(|id| !self.learners.contains(id)).chain(&self.promote);
+
+        new_voters.all(|id| voters.contains(id))
+            && self.learners.iter().all(is_member)
+            && !self.remove.iter().any(is_member)
     }
 
     /// The members after this change, or why it makes no sense. `address_of` knows the present members.

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Configuration, Index, NodeId, ReadView, Target};
+use quorate_spec::{Configuration, EntryId, Index, NodeId, ReadView, Target};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -15,7 +15,8 @@ use tracing::Instrument;
 use super::handle::Handle;
 use super::member_change::{MemberChange, MemberError};
 use super::preferred::PreferredLeaders;
-use crate::driver::control::Control;
+use crate::driver::control::{Control, Status};
+use crate::driver::errors::ChangeError;
 use crate::driver::reads::{ReadLevel, ReadPath};
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
@@ -319,8 +320,48 @@ impl WeakHandle {
         let outcome = self.request(|answer| Control::ChangeMembers(after.clone(), answer)).await?;
         drop(turn);
 
-        outcome.await.map_err(|_| MemberError::OutcomeUnknown)??;
-        Ok(after)
+        match outcome.await.map_err(|_| MemberError::OutcomeUnknown)? {
+            Ok(()) => Ok(after),
+            Err(ChangeError::Replaced) => self.follow_successor(change).await,
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// A later change builds on the one that it replaces. So that one completes with it, unless it was undone.
+    async fn follow_successor(&self, change: &MemberChange) -> Result<Target, MemberError> {
+        // The complete configuration, and an entry that is no earlier.
+        let mut logged: Option<(Target, EntryId)> = None;
+        loop {
+            let status = self.status().await.map_err(|_| MemberError::OutcomeUnknown)?;
+            let Status { configuration, last, term, commit_index, .. } = status;
+
+            let is_committed =
+                |(_, at): &mut (Target, EntryId)| at.term == term && at.index <= commit_index;
+            if let Some((members, _)) = logged.take_if(is_committed) {
+                return Ok(members);
+            }
+            let members = configuration.destination();
+            let is_complete = !configuration.is_joint() && configuration.target.is_none();
+            let is_included = change.is_part_of(&members);
+            if is_complete && is_included && last.index <= commit_index {
+                return Ok(members);
+            }
+
+            if status.leader != Some(self.id) {
+                return Err(MemberError::OutcomeUnknown);
+            }
+            if logged.is_none() && !is_included {
+                return Err(MemberError::Replaced);
+            }
+            if is_complete {
+                logged.get_or_insert((members, last));
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn status(&self) -> Result<Status, MemberError> {
+        self.request(Control::Status).await?.await.map_err(|_| MemberError::Stopped)
     }
 
     /// Reaches the new members. Returns the members after the change.
@@ -375,8 +416,7 @@ impl WeakHandle {
 
     /// The members after this change, if this node leads.
     async fn plan(&self, change: &MemberChange) -> Result<Target, MemberError> {
-        let status =
-            self.request(Control::Status).await?.await.map_err(|_| MemberError::Stopped)?;
+        let status = self.status().await?;
         if status.leader != Some(self.id) {
             return Err(MemberError::NoLeader);
         }

@@ -85,7 +85,8 @@ pub enum ReplicaError {
     /// The command was sent, and may still be applied. Another write would be another command.
     #[error("the command may or may not be applied: repeat it only if a second one does no harm")]
     OutcomeUnknown,
-    /// The command was applied. Its answer does not decode, or was too long to be kept for a retry.
+    /// The command was applied. Its answer does not decode. Or it was too long to be kept for a retry, and a
+    /// snapshot has brought this node past the command.
     #[error("the command was applied, but its answer is lost: {0}")]
     AnswerLost(String),
 }
@@ -203,6 +204,7 @@ impl<S: State> Replica<S> {
         command: S::Command,
         only_in: Option<Term>,
     ) -> Result<S::Answer, ReplicaError> {
+        let _in_flight = self.handle().proposer.writes.begin().map_err(explain)?;
         let deadline = Instant::now() + self.timeout;
         let level = S::level(&command);
         let bytes = encode_command::<S>(command).map_err(ReplicaError::BadCommand)?;
@@ -274,7 +276,7 @@ impl TypedWrite {
             return applied.map(|applied| applied.response).map_err(explain);
         };
 
-        match Box::pin(timeout_at(self.deadline, node.propose_in(term, self.bytes))).await {
+        match Box::pin(timeout_at(self.deadline, node.settle_in(term, self.bytes))).await {
             Ok(Ok(applied)) => Ok(applied.response),
             Ok(Err(ProposeError::NotLeader { .. })) => Err(ReplicaError::Deposed),
             Ok(Err(error)) => Err(explain(error)),

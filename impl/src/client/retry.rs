@@ -11,7 +11,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(2);
 /// The longest pause.
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
-/// Repeats the attempt as long as that can help. At the deadline, returns the error of the last attempt, or
+/// Repeats the attempt as long as that can help, so a second one must do no harm. At the deadline, returns the error of the last attempt, or
 /// [`ProposeError::OutcomeUnknown`] if that attempt has not ended.
 pub(super) async fn retry<T, F: Future<Output = Result<T, ProposeError>>>(
     deadline: Option<Instant>,
@@ -25,7 +25,7 @@ pub(super) async fn retry<T, F: Future<Output = Result<T, ProposeError>>>(
             }
             None => attempt().await,
         };
-        if !outcome.as_ref().is_err_and(ProposeError::is_worth_retrying) {
+        if !outcome.as_ref().is_err_and(ProposeError::is_worth_resending) {
             return outcome;
         }
 

@@ -1,20 +1,24 @@
 //! Client sessions: a command is applied exactly once, however often the client sends it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
+use quorate_spec::EntryId;
 use tokio::sync::Semaphore;
 use tokio::time::timeout_at;
 
 use crate::client::handle::Handle;
 use crate::client::long_commands::BegunCommand;
 use crate::client::retry::{on_runtime_clock, retry};
-use crate::machine::Applied;
+use crate::driver::reads::ReadLevel;
 use crate::machine::errors::ProposeError;
+use crate::machine::in_flight::WriteInFlight;
+use crate::machine::sessions::long_answers::{AnswerKeeper, AnswerSubscription, LongAnswers};
 use crate::machine::sessions::{self, CommandName, SessionId};
+use crate::machine::{Applied, Response};
 use crate::runtime::limits::SessionLimits;
 use crate::runtime::lock::lock;
 
@@ -40,7 +44,8 @@ use crate::runtime::lock::lock;
 /// ```
 pub struct Session {
     id: SessionId,
-    serials: Mutex<Serials>,
+    serials: Arc<Mutex<Serials>>,
+    _subscription: AnswerSubscription,
 }
 
 /// The numbers of the commands that the client may still send.
@@ -50,6 +55,17 @@ struct Serials {
     open: VecDeque<(u64, Option<Arc<Semaphore>>)>,
     /// How many numbers the nodes accept, from the oldest open one.
     window: u64,
+    /// The answers of open commands that are too long for the cluster's table. So there are at most `window`.
+    long_answers: BTreeMap<u64, Applied>,
+}
+
+impl AnswerKeeper for Mutex<Serials> {
+    fn keep(&self, serial: u64, entry: EntryId, response: &Response) {
+        let mut serials = lock(self);
+        if serials.place_of(serial).is_some() {
+            serials.long_answers.insert(serial, Applied { entry, response: response.clone() });
+        }
+    }
 }
 
 impl Serials {
@@ -67,6 +83,7 @@ impl Serials {
         let end_before = self.end_of_room();
         let Some(place) = self.place_of(serial) else { return };
         self.open.remove(place);
+        self.long_answers.remove(&serial);
 
         let some_lacked_room = self.next > end_before;
         if some_lacked_room {
@@ -104,9 +121,13 @@ pub struct Numbered<'s> {
 }
 
 impl Session {
-    pub(crate) fn new(id: SessionId, limits: SessionLimits) -> Session {
+    pub(crate) fn new(id: SessionId, limits: SessionLimits, answers: &Arc<LongAnswers>) -> Session {
         let window = limits.open_commands.max(1) as u64;
-        Session { id, serials: Mutex::new(Serials { next: 1, open: VecDeque::new(), window }) }
+        let serials =
+            Serials { next: 1, open: VecDeque::new(), window, long_answers: BTreeMap::new() };
+        let serials = Arc::new(Mutex::new(serials));
+        let keeper = Arc::downgrade(&serials);
+        Session { id, serials, _subscription: answers.subscribe(id, keeper) }
     }
 
     /// The session's id.
@@ -121,13 +142,14 @@ impl Session {
     ///
     /// # Errors
     /// An error that another attempt through this node would not change: see
-    /// [`ProposeError::is_worth_retrying`]. After [`ProposeError::Unsettled`], the command may have
+    /// [`ProposeError::is_worth_resending`]. After [`ProposeError::Unsettled`], the command may have
     /// been applied. To continue through another node, use [`Session::number`] instead.
     pub async fn propose(
         &self,
         handle: &Handle,
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
+        let _in_flight = handle.proposer.writes.begin()?;
         self.number(command).settle(handle, None).await
     }
 
@@ -224,7 +246,15 @@ impl Numbered<'_> {
         handle: &Handle,
         deadline: Instant,
     ) -> Result<Applied, ProposeError> {
+        let _in_flight = self.begin(handle)?;
         self.settle(handle, on_runtime_clock(deadline)).await
+    }
+
+    /// Fails if the node is shutting down, with an error that is true of the earlier attempts too.
+    fn begin<'a>(&self, handle: &'a Handle) -> Result<WriteInFlight<'a>, ProposeError> {
+        let refusal =
+            |error| if self.open_attempts() == 0 { error } else { ProposeError::Unsettled };
+        handle.proposer.writes.begin().map_err(refusal)
     }
 
     /// Waits for room in the session. Then sends the command until its outcome is known, or until the deadline.
@@ -245,7 +275,7 @@ impl Numbered<'_> {
             }
         }
 
-        retry(deadline, || self.send(handle)).await
+        retry(deadline, || self.attempt(handle)).await
     }
 
     pub(super) fn open_attempts(&self) -> usize {
@@ -259,6 +289,11 @@ impl Numbered<'_> {
     /// [`ProposeError`] says what to do next. An error claims that nothing happened only if that is
     /// true of every attempt so far.
     pub async fn send(&self, handle: &Handle) -> Result<Applied, ProposeError> {
+        let _in_flight = self.begin(handle)?;
+        self.attempt(handle).await
+    }
+
+    async fn attempt(&self, handle: &Handle) -> Result<Applied, ProposeError> {
         let Some(name) = self.name() else {
             handle.check_proposer(None)?;
             // A caller's loop must let the older commands go on.
@@ -269,8 +304,23 @@ impl Numbered<'_> {
         // Count the attempt first: if its future is dropped, the attempt stays open.
         self.open_attempts.fetch_add(1, Ordering::SeqCst);
         let entry = sessions::named(name, &self.command);
-        let outcome = handle.propose_entry(entry, &self.begun, None).await;
-        outcome.map_err(|error| self.attempt_failed(error))
+        match handle.propose_entry(entry, &self.begun, None).await {
+            // This is rare. Without the box, every write would carry the future of a read.
+            Err(ProposeError::AnswerNotKept) => Box::pin(self.own_answer(handle)).await,
+            outcome => outcome.map_err(|error| self.attempt_failed(error)),
+        }
+    }
+
+    /// The answer that this process has computed for an earlier attempt.
+    async fn own_answer(&self, handle: &Handle) -> Result<Applied, ProposeError> {
+        let kept = || self.session.serials().long_answers.get(&self.serial).cloned();
+        if let Some(applied) = kept() {
+            return Ok(applied);
+        }
+
+        // The refusal may have come from a leader that is ahead of this node.
+        let _ = handle.catch_up(ReadLevel::ReadIndex).await;
+        kept().ok_or(ProposeError::AnswerNotKept)
     }
 
     /// The name under which the command is sent now. `None` if the nodes would refuse its number.

@@ -12,6 +12,7 @@ use super::session::{Numbered, Session};
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions::CommandName;
+use crate::machine::sessions::long_answers::LongAnswers;
 use crate::runtime::limits::SessionLimits;
 use crate::runtime::lock::lock;
 
@@ -23,6 +24,7 @@ const SHARE: usize = 64;
 #[derive(Debug)]
 pub(crate) struct SessionPool {
     pub(super) limits: SessionLimits,
+    pub(super) long_answers: Arc<LongAnswers>,
     /// The node's runtime, for the task of a write that the state machine's thread has refused.
     pub(super) runtime: runtime::Handle,
     sessions: Mutex<VecDeque<Arc<Session>>>,
@@ -31,9 +33,10 @@ pub(crate) struct SessionPool {
 }
 
 impl SessionPool {
-    pub(crate) fn new(limits: SessionLimits) -> SessionPool {
+    pub(crate) fn new(limits: SessionLimits, long_answers: Arc<LongAnswers>) -> SessionPool {
         SessionPool {
             limits,
+            long_answers,
             runtime: runtime::Handle::current(),
             sessions: Mutex::default(),
             opening: tokio::sync::Mutex::default(),

@@ -5,7 +5,7 @@ use quorate_spec::{Effects, Input, Instant, Refusal};
 use super::Driver;
 use crate::driver::errors::StopReason;
 use crate::machine::errors::ProposeError;
-use crate::machine::pending::{Proposal, refuse_other_terms};
+use crate::machine::pending::{Proposal, refuse_unfit};
 use crate::runtime::host::NodeHost;
 use crate::storage::record::{ContentSource, Payload};
 
@@ -38,7 +38,7 @@ impl<H: NodeHost> Driver<H> {
 
     /// Proposes everything taken from the clients' queue as one write.
     pub(super) fn propose(&mut self) -> Result<(), StopReason> {
-        refuse_other_terms(&mut self.inputs.taken_proposals, &self.node);
+        refuse_unfit(&mut self.inputs.taken_proposals, &self.node);
         let taken = &self.inputs.taken_proposals;
         if taken.is_empty() {
             return Ok(());

@@ -26,7 +26,8 @@ pub enum ProposeError {
     /// timeout.
     #[error("the leader is transferring its leadership. The command was not applied: retry soon")]
     HandingOver,
-    /// Nothing happened. Too many proposals are waiting on the node.
+    /// Nothing happened. Too many proposals are waiting on the node, or the leader has no
+    /// [stamp](crate::Builder::stamp) at the moment.
     #[error(
         "too many proposals are waiting on this node. The command was not applied: retry a little \
          later"
@@ -84,7 +85,8 @@ pub enum ProposeError {
     )]
     Unsettled,
     /// An earlier attempt was applied. Its answer was longer than `SessionLimits::answer_bytes`, so
-    /// it was not stored.
+    /// it was not stored. And the node that opened the session has not applied that attempt itself, for example
+    /// because a snapshot has skipped it.
     #[error(
         "an earlier attempt applied the command, but its response was too long to be stored: read \
          the result from the state machine"
@@ -108,10 +110,17 @@ pub enum ProposeError {
 }
 
 impl ProposeError {
-    /// Whether the same command may succeed if you send it again a little later. After
-    /// [`ProposeError::OutcomeUnknown`], retry only in a [`Session`](crate::Session).
+    /// Whether you can safely propose the command again, and that may succeed a little later. This is false for
+    /// [`ProposeError::OutcomeUnknown`], because the command could then be applied twice.
     #[must_use]
     pub fn is_worth_retrying(&self) -> bool {
+        self.is_worth_resending() && self.nothing_happened()
+    }
+
+    /// Whether the same [`Numbered`](crate::Numbered) command may succeed if you send it again a little later. Its
+    /// session applies it at most once, so this is true for [`ProposeError::OutcomeUnknown`] too.
+    #[must_use]
+    pub fn is_worth_resending(&self) -> bool {
         match self {
             ProposeError::NotLeader { .. }
             | ProposeError::Unreachable { .. }

@@ -10,6 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
+use crate::machine::in_flight::WritesInFlight;
 use crate::machine::sessions::{command_end, command_length, is_known, pieces};
 use crate::runtime::limits::Limits;
 use crate::storage::record::Payload;
@@ -62,15 +63,23 @@ pub(crate) struct Proposal {
     pub(crate) answer: ProposalAnswer,
     /// The only term in which the command may be logged.
     only_in: Option<Term>,
+    /// Such a command is never logged. Only the driver knows whether the stamp is the cause of its refusal.
+    lacks_stamp: bool,
 }
 
-/// Refuses the proposals for a term that this node does not lead.
-pub(crate) fn refuse_other_terms(proposals: &mut Vec<Proposal>, node: &Node) {
+/// Refuses the proposals for a term that this node does not lead, and those that lack their stamp.
+pub(crate) fn refuse_unfit(proposals: &mut Vec<Proposal>, node: &Node) {
     let leads = |term: Term| node.is_leader() && node.current_term() == term;
     let leader = node.leader().filter(|leader| *leader != node.id());
 
     for late in proposals.extract_if(.., |it| it.only_in.is_some_and(|term| !leads(term))) {
         late.answer.send(Err(ProposeError::NotLeader { leader }));
+    }
+    for unstamped in proposals.extract_if(.., |it| it.lacks_stamp) {
+        unstamped.answer.send(Err(match node.is_leader() {
+            true => ProposeError::Overloaded,
+            false => ProposeError::NotLeader { leader },
+        }));
     }
 }
 
@@ -82,10 +91,10 @@ pub(crate) const LONGEST_STAMP: usize = 64;
 pub(crate) struct Stamper(pub(crate) Arc<dyn Fn() -> Option<Vec<u8>> + Send + Sync>);
 
 impl Stamper {
-    /// The entry with a stamp after its command, if a command ends in it.
-    fn stamp(&self, entry: Payload) -> Result<Payload, ProposeError> {
+    /// The entry with a stamp after its command, if a command ends in it. Without a stamp, the error is the entry.
+    fn stamp(&self, entry: Payload) -> Result<Payload, Payload> {
         let Some(end) = command_end(&entry) else { return Ok(entry) };
-        let stamp = self.0().ok_or(ProposeError::Overloaded)?;
+        let Some(stamp) = self.0() else { return Err(entry) };
         Ok([&entry[..end], &stamp, &entry[end..]].concat().into())
     }
 }
@@ -104,6 +113,7 @@ pub(crate) struct Proposer {
     pub(crate) bytes: Arc<Semaphore>,
     pub(crate) most_bytes: usize,
     pub(crate) stamper: Option<Stamper>,
+    pub(crate) writes: Arc<WritesInFlight>,
 }
 
 impl Proposer {
@@ -114,7 +124,8 @@ impl Proposer {
     ) -> (Proposer, mpsc::Receiver<Proposal>) {
         let (proposals, queue) = mpsc::channel(limits.queued_proposals);
         let bytes = Arc::new(Semaphore::new(limits.proposal_bytes));
-        (Proposer { proposals, bytes, most_bytes: limits.proposal_bytes, stamper }, queue)
+        let most_bytes = limits.proposal_bytes;
+        (Proposer { proposals, bytes, most_bytes, stamper, writes: Arc::default() }, queue)
     }
 
     /// Proposes an entry on this node. Returns the outcome once this node has applied the entry.
@@ -159,25 +170,22 @@ impl Proposer {
         logged: Option<Arc<OnceLock<EntryId>>>,
         client: Recipient,
     ) {
-        let (room, payload) = match self.admit(payload) {
-            Ok(admitted) => admitted,
+        let room = match self.room_for(&payload) {
+            Ok(room) => room,
             Err(error) => return client.tell(Err(error)),
         };
+        let stamped = match &self.stamper {
+            Some(stamper) => stamper.stamp(payload),
+            None => Ok(payload),
+        };
+        let lacks_stamp = stamped.is_err();
+        let (Ok(payload) | Err(payload)) = stamped;
 
         let answer = ProposalAnswer { client, room, logged };
-        match self.proposals.try_send(Proposal { payload, answer, only_in }) {
+        match self.proposals.try_send(Proposal { payload, answer, only_in, lacks_stamp }) {
             Ok(()) => {}
             Err(TrySendError::Full(it)) => it.answer.send(Err(ProposeError::Overloaded)),
             Err(TrySendError::Closed(it)) => it.answer.send(Err(ProposeError::Stopped)),
-        }
-    }
-
-    /// Reserves room for an entry, and stamps it.
-    fn admit(&self, entry: Payload) -> Result<(OwnedSemaphorePermit, Payload), ProposeError> {
-        let room = self.room_for(&entry)?;
-        match &self.stamper {
-            Some(stamper) => Ok((room, stamper.stamp(entry)?)),
-            None => Ok((room, entry)),
         }
     }
 

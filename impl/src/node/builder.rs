@@ -193,7 +193,7 @@ impl Builder {
     /// time. Every state machine gets the same bytes, so `apply` may depend on them. A leader without
     /// a stamp logs commands as they are, so your state machine must tell both forms apart.
     ///
-    /// `stamp` must not wait. While it returns `None`, this node refuses commands as
+    /// `stamp` must not wait. While it returns `None`, a leader refuses commands as
     /// [`Overloaded`](crate::ProposeError::Overloaded). A later stamp may reach the log before an
     /// earlier one.
     #[must_use]

@@ -53,7 +53,10 @@ impl MachineEnds {
             level: machine.level(),
             unfinished: machine.unfinished(),
             typed: machine.typed_parts(),
-            sessions: Arc::new(SessionPool::new(machine.limits())),
+            sessions: Arc::new(SessionPool::new(
+                machine.limits(),
+                Arc::clone(&machine.long_answers),
+            )),
         }
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod salvage;
 mod settings;
 
 use std::any::Any;
+use std::time::Duration;
 
 use quorate_spec::{EntryId, Index, Log, Node, ParamsError, ReadView};
 use thiserror::Error;
@@ -103,12 +104,17 @@ fn not_restored(last: Index, why: &str) -> String {
     }
 }
 
+/// A shutdown waits so many election timeouts for writes in flight. That is enough for a handover of leadership.
+const SHUTDOWN_GRACE: u32 = 2;
+
 /// A running node. Dropping this value does not stop the node as long as other handles exist.
 #[derive(Debug)]
 pub struct RunningNode {
     handle: Handle,
     driver: JoinHandle<()>,
     applier: Applier,
+    /// How long a shutdown waits for writes in flight.
+    grace: Duration,
 }
 
 impl Builder {
@@ -200,7 +206,9 @@ impl Builder {
         let (stops, stopped) = watch::channel(None);
         let handle = ends.into_handle(&driver, &applier, &transport, letters, stopped);
         drop(within);
-        Ok(RunningNode { handle, driver: spawn(driver, stops, span), applier })
+        let grace =
+            SHUTDOWN_GRACE * Duration::from_nanos(driver.protocol.params.election_timeout.0);
+        Ok(RunningNode { handle, driver: spawn(driver, stops, span), applier, grace })
     }
 
     fn validate(&self) -> Result<(), StartError> {
@@ -326,12 +334,22 @@ impl RunningNode {
         &self.handle
     }
 
-    /// Shuts the node down. Its clients get their answers, its writes become durable, and its state
+    /// Shuts the node down. It refuses new writes at once, and gives those in flight two election timeouts to
+    /// finish. Then its clients get their answers, its writes become durable, and its state
     /// machine applies everything that it was given. Before that, it repairs the files that are missing or
     /// known to be damaged. Dropping the future does not stop the shutdown.
     pub async fn shutdown(self) -> StopReason {
-        // Fails if the node has already stopped.
-        let _ = self.handle.control.send(Control::Shutdown).await;
+        if self.handle.proposer.writes.close() {
+            let (node, grace) = (self.handle.clone(), self.grace);
+            tokio::spawn(async move {
+                let _ = tokio::time::timeout(grace, node.proposer.writes.drained()).await;
+                node.control.send(Control::Shutdown).await.is_ok()
+            });
+        } else {
+            // Fails if the node has already stopped.
+            let _ = self.handle.control.send(Control::Shutdown).await;
+        }
+
         let reason = self.handle.stopped().await;
         self.applier.ended().await;
         reason

@@ -236,7 +236,7 @@ impl Lab {
                     // A node that has become a follower may publish the commit later than the
                     // leader.
                     Ok(applied) => return Some(applied.entry),
-                    Err(error) if error.is_worth_retrying() => {}
+                    Err(error) if error.is_worth_resending() => {}
                     Err(error) => panic!("{error}"),
                 }
             }

@@ -101,12 +101,9 @@ async fn commands_of_every_length_get_the_stamp_of_the_leader() {
         for length in [0, 1, 65_511, 65_512, 65_535, 65_536, 131_060, 200_000] {
             let command = vec![9; length];
             let named = session.propose(node, command.clone()).await;
-            let mut responses = vec![echo(node, &command).await];
-            match named {
-                Err(ProposeError::AnswerNotKept) => {}
-                named => responses.push(named.expect("the session retries").response),
-            }
-            for response in responses {
+            for response in
+                [named.expect("the session retries").response, echo(node, &command).await]
+            {
                 let (echoed, stamp) = response.split_at(length);
                 assert!(echoed == command && matches!(stamp, [1, 1] | [2, 2] | [3, 3]), "{length}");
             }
@@ -122,7 +119,18 @@ async fn commands_of_every_length_get_the_stamp_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_a_stamp_logs_no_command() {
-    let node = Three::new().start(1, |builder| builder.stamp(|| None::<[u8; 1]>));
-    assert_eq!(node.handle().propose("a").await, Err(ProposeError::Overloaded));
+async fn a_node_without_a_stamp_logs_no_command_and_names_the_true_cause() {
+    let three = Three::new();
+    let start = |id| three.start(id, |builder| builder.stamp(|| None::<[u8; 1]>));
+    let one = start(1);
+    assert_eq!(one.handle().propose("a").await, Err(ProposeError::NotLeader { leader: None }));
+
+    let two = start(2);
+    for node in [one.handle(), two.handle()] {
+        eventually_async("the leader refuses", async || {
+            let error = node.propose("a").await.expect_err("no node has a stamp");
+            (error == ProposeError::Overloaded).then_some(())
+        })
+        .await;
+    }
 }

@@ -167,3 +167,26 @@ async fn a_voter_whose_disk_hangs_does_not_count_in_an_idle_cluster() {
         assert_eq!(voters_after(&cluster, ONE, remove(hanging)).await, others);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn of_two_concurrent_additions_each_succeeds_once_its_node_votes() {
+    let mut cluster = led(2).await;
+    cluster.add(THREE);
+    cluster.start(THREE).expect("the parameters are valid");
+    cluster.kill(FOUR).await;
+    let (one, two) = (node(&cluster, ONE).clone(), node(&cluster, TWO).clone());
+    let first = tokio::spawn(async move { one.add_member(FOUR, "d:1").await });
+    eventually("the first change waits", async || members(&cluster).await.target).await;
+    node(&cluster, ONE).propose("meanwhile").await.expect("the cluster serves");
+
+    let second = tokio::spawn(async move { two.add_member(THREE, "c:1").await });
+    let has_both = async || members(&cluster).await.target.filter(|it| it.voters.contains(&THREE));
+    eventually("the second change takes its place", has_both).await;
+    assert!(!first.is_finished(), "node 4 is no voter yet");
+
+    cluster.start_all().expect("the parameters are valid");
+    for call in [first, second] {
+        assert_eq!(soon("the call ends", call).await.expect("it does not panic"), Ok(()));
+    }
+    assert_eq!(members(&cluster).await, Configuration::of([ONE, TWO, THREE, FOUR]));
+}

@@ -4,6 +4,7 @@
 mod leading;
 mod machines;
 mod parked;
+mod retries;
 mod rig;
 mod sessions;
 mod typed;

@@ -136,7 +136,7 @@ impl Cluster {
                 for id in nodes {
                     match self.handle(*id).propose(command.as_bytes()).await {
                         Ok(_) => return,
-                        Err(error) if error.is_worth_retrying() => {}
+                        Err(error) if error.is_worth_resending() => {}
                         Err(error) => panic!("{error}"),
                     }
                 }

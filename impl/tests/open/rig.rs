@@ -65,7 +65,7 @@ pub(crate) async fn propose(node: &TcpNode, command: impl Into<Vec<u8>>) {
         let session = loop {
             match handle.open_session().await {
                 Ok(session) => break session,
-                Err(error) if error.is_worth_retrying() => {
+                Err(error) if error.is_worth_resending() => {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
                 Err(error) => panic!("{error}"),

@@ -182,7 +182,7 @@ impl Proposals {
 
                 match outcome {
                     Err(error) if caller.is_group() && !may_be_logged => break Err(error),
-                    Err(error) if error.is_worth_retrying() && caller.still_waits() => {
+                    Err(error) if error.is_worth_resending() && caller.still_waits() => {
                         sleep(PAUSE).await
                     }
                     outcome => break outcome,
@@ -231,8 +231,7 @@ impl Proposals {
 /// What a client hears if no attempt was logged, and the last one has ended with this error.
 fn refusal(error: &ProposeError, leader: Option<NodeId>) -> Unanswered {
     match error {
-        // A node that has not heard the cluster's time has no stamp, which the library also reports as
-        // overload. Without a leader, it never hears that time.
+        // Without a leader, a full queue is only a symptom.
         ProposeError::Overloaded if leader.is_some() => Unanswered::Refused(OVERLOADED),
         _ => Unanswered::Refused(NO_LEADER),
     }

@@ -7,12 +7,14 @@
 //! command is not applied again.
 
 pub(crate) mod envelope;
+pub(crate) mod long_answers;
 pub(crate) mod pieces;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 
 use std::io::{self, Read, Write};
+use std::sync::Arc;
 
 use quorate_spec::{EntryId, Index};
 use thiserror::Error;
@@ -23,6 +25,7 @@ use self::envelope::{LoggedRequest, read};
 pub(crate) use self::envelope::{
     close, command_end, command_length, into_named, is_known, named, open, piece, plain, rise,
 };
+use self::long_answers::LongAnswers;
 use self::pieces::{Pieces, UnfinishedCommands};
 use self::table::{Admission, SessionTable};
 use crate::machine::checkpoint::StoreOwner;
@@ -80,6 +83,7 @@ pub(crate) enum ApplyError {
 pub(crate) struct Sessions<M> {
     table: SessionTable,
     pieces: Pieces,
+    pub(crate) long_answers: Arc<LongAnswers>,
     level: watch::Sender<ClusterLevel>,
     /// The newest level that this program knows.
     known: ClusterLevel,
@@ -108,6 +112,7 @@ impl<M: StateMachine> Sessions<M> {
         Sessions {
             table: SessionTable::new(limits),
             pieces: Pieces::default(),
+            long_answers: Arc::default(),
             level: watch::Sender::default(),
             known: ClusterLevel::known(u32::MAX),
             unfinished: watch::Sender::default(),
@@ -292,9 +297,13 @@ impl<M: StateMachine> Sessions<M> {
             });
         }
 
-        for ((place, name), response) in fresh.places.drain(..).zip(responses) {
+        let answered = fresh.commands.iter().zip(responses);
+        for ((place, name), (command, response)) in fresh.places.drain(..).zip(answered) {
             if let Some(name) = name {
                 self.table.answered(name, &response);
+                if response.len() > self.table.limits().answer_bytes {
+                    self.long_answers.offer(name, command.id, &response);
+                }
             }
             outcomes[place] = Ok(response);
         }

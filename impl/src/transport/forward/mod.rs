@@ -421,6 +421,7 @@ impl Forwarder {
         ticket: u64,
         entry: Payload,
     ) -> Result<Applied, ProposeError> {
+        let _in_flight = self.proposer.writes.begin()?;
         let logged = Arc::new(OnceLock::new());
         let mut outcome =
             std::pin::pin!(self.proposer.propose_and_tell(entry, Some(Arc::clone(&logged))));

@@ -63,7 +63,13 @@ fn desk() -> Desk {
     let transport = Arc::new(Window(window, watched));
     let (proposals_in, proposals) = mpsc::channel(16);
     let bytes = Arc::new(Semaphore::new(1 << 20));
-    let proposer = Proposer { proposals: proposals_in, bytes, most_bytes: 1 << 20, stamper: None };
+    let proposer = Proposer {
+        proposals: proposals_in,
+        bytes,
+        most_bytes: 1 << 20,
+        stamper: None,
+        writes: Arc::default(),
+    };
     let limits = Limits { forwarded_proposals: 16, forward_patience: NEVER, ..Limits::default() };
     let members = Arc::new(Members::default());
     members.set([LEADER, LIAR].into());
