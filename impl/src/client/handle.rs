@@ -368,14 +368,7 @@ impl Handle {
     /// # Errors
     /// [`SnapshotError`] says why there is no snapshot.
     pub async fn snapshot(&self) -> Result<Index, SnapshotError> {
-        let awaits_level = self.typed.is_some() && self.level.borrow().admits_release_5();
-        let taken = self.request(Control::Snapshot).await?.ok_or(Stopped)?;
-
-        // A new cluster raises its level a moment after its first election, and some typed values need that level.
-        if taken.is_err() && awaits_level && self.outgrows_release_5().await {
-            return self.request(Control::Snapshot).await?.ok_or(Stopped)?;
-        }
-        taken
+        self.request(Control::Snapshot).await?.ok_or(Stopped)?
     }
 
     /// Asks the program that runs another node, over the connection between the nodes. Use it to pass

@@ -20,3 +20,4 @@ mod route;
 pub(crate) mod session;
 pub(crate) mod session_pool;
 mod snapshot_requests;
+pub(crate) mod typed_first_state;

@@ -1,6 +1,5 @@
 //! Writes to a replicated Rust value, and reads it, with retries and a timeout.
 
-use std::any::type_name;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::detached::detached;
+use super::detached::{RequestTask, detached};
 use super::direct_write::DirectWrite;
 use super::handle::Handle;
 use crate::driver::errors::StopReason;
@@ -18,7 +17,7 @@ use crate::driver::reads::ReadLevel;
 use crate::machine::Response;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
-use crate::machine::typed::encoding::{COMMAND, NOT_FOR_RELEASE_5, decode_answer, encode_command};
+use crate::machine::typed::encoding::{decode_answer, encode_command};
 use crate::machine::typed::{State, TypedMachine};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,7 +51,7 @@ struct ReplicaHandles {
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum ReplicaError {
-    /// Nothing happened. The command is too large, or does not decode again on every member.
+    /// Nothing happened. The command is too large, or does not decode as the same value.
     #[error("the command cannot be stored, and was not applied: {0}")]
     BadCommand(String),
     /// Nothing happened. A member may not know the command yet: see [`State::level`].
@@ -208,11 +207,10 @@ impl<S: State> Replica<S> {
         let deadline = Instant::now() + self.timeout;
         let level = S::level(&command);
         let bytes = encode_command::<S>(command).map_err(ReplicaError::BadCommand)?;
-        let write =
-            TypedWrite { bytes, type_name: type_name::<S::Command>(), level, only_in, deadline };
+        let write = TypedWrite { bytes, level, only_in, deadline };
 
         // The usual write goes straight into the driver's queue. Any other one needs a task.
-        let response = match write.begin_directly(&self.handles.writer) {
+        let response = match write.begin_directly(&self.handles) {
             Ok(direct) => direct.outcome().await.map_err(explain)?.response,
             Err(write) => {
                 let request = Box::pin(write.perform(Arc::clone(&self.handles)));
@@ -225,8 +223,15 @@ impl<S: State> Replica<S> {
 
     /// Waits until the value is as fresh as the read level demands. `None` if the node has stopped.
     async fn catch_up(&self) -> Option<()> {
-        let handles = Arc::clone(&self.handles);
         let level = self.read_level;
+        if level != ReadLevel::Stale && self.handle().lacks_first_state() {
+            // A proposal's future is not `Sync`, and a read's future must be.
+            let handles = Arc::clone(&self.handles);
+            let task = tokio::spawn(async move { handles.public.store_first_state().await });
+            RequestTask(task).outcome().await?.ok()?;
+        }
+
+        let handles = Arc::clone(&self.handles);
         let request = Box::pin(async move { handles.public.catch_up(level).await });
         detached(request).await?.ok()
     }
@@ -245,7 +250,6 @@ async fn await_progress(node: &Handle, applied: &mut watch::Receiver<Index>) -> 
 /// An encoded command on its way to the log.
 struct TypedWrite {
     bytes: Vec<u8>,
-    type_name: &'static str,
     /// See [`State::level`].
     level: u32,
     only_in: Option<Term>,
@@ -254,8 +258,12 @@ struct TypedWrite {
 
 impl TypedWrite {
     /// Queues the command at this node, or gives the write back if it is no [usual one](super::direct_write).
-    fn begin_directly(self, node: &Arc<Handle>) -> Result<DirectWrite, TypedWrite> {
-        if self.only_in.is_some() || !self.fits(&node.level.borrow()) {
+    fn begin_directly(self, handles: &ReplicaHandles) -> Result<DirectWrite, TypedWrite> {
+        let node = &handles.writer;
+        if self.only_in.is_some()
+            || handles.public.lacks_first_state()
+            || !self.fits(&node.level.borrow())
+        {
             return Err(self);
         }
 
@@ -263,10 +271,13 @@ impl TypedWrite {
         begun.map_err(|bytes| TypedWrite { bytes, ..self })
     }
 
-    /// Performs any write: it may wait for the cluster's level, open a session, and go to another node.
+    /// Performs any write: it may wait for the first state and the level, open a session, and go to another node.
     async fn perform(self, handles: Arc<ReplicaHandles>) -> Result<Response, ReplicaError> {
         let node = &handles.writer;
         // Each write allocates this future, so the futures of rare cases have boxes of their own.
+        if handles.public.lacks_first_state() {
+            Box::pin(self.await_first_state(&handles.public)).await?;
+        }
         if !self.fits(&node.level.borrow()) {
             Box::pin(self.await_level(node)).await?;
         }
@@ -286,8 +297,16 @@ impl TypedWrite {
 
     /// Whether every member can decode the command at this level.
     fn fits(&self, level: &ClusterLevel) -> bool {
-        let needs_release_6 = COMMAND.is_readable(&self.bytes);
-        level.machine >= self.level && !(needs_release_6 && level.admits_release_5())
+        level.machine >= self.level
+    }
+
+    async fn await_first_state(&self, node: &Handle) -> Result<(), ReplicaError> {
+        if let Err(ProposeError::NotLeader { .. }) = node.check_proposer(self.only_in) {
+            return Err(ReplicaError::Deposed);
+        }
+
+        let stored = timeout_at(self.deadline, node.store_first_state()).await;
+        stored.map_err(|_| ReplicaError::Unavailable)?.map_err(|_| ReplicaError::Stopped)
     }
 
     /// Waits until every member can decode the command. A node that has just started may not know the level yet,
@@ -301,25 +320,8 @@ impl TypedWrite {
         match timeout_at(end, level.wait_for(|level| self.fits(level))).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReplicaError::Stopped),
-            Err(_) => Err(self.why_unfit(node)),
+            Err(_) => Err(ReplicaError::LevelTooLow { needed: self.level, cluster: node.level() }),
         }
-    }
-
-    /// The error for a command whose level the cluster has not reached in time.
-    fn why_unfit(&self, node: &Handle) -> ReplicaError {
-        if COMMAND.is_readable(&self.bytes) && node.level() >= self.level {
-            return ReplicaError::BadCommand(format!("`{}`: {NOT_FOR_RELEASE_5}", self.type_name));
-        }
-        ReplicaError::LevelTooLow { needed: self.level, cluster: node.level() }
-    }
-}
-
-impl Handle {
-    /// Waits a moment for the level at which no member runs release 5.
-    pub(super) async fn outgrows_release_5(&self) -> bool {
-        let mut level = self.level.clone();
-        let reached = level.wait_for(|level| !level.admits_release_5());
-        timeout(LEVEL_PATIENCE, reached).await.is_ok_and(|level| level.is_ok())
     }
 }
 

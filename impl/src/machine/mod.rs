@@ -92,6 +92,12 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
+    /// Whether `apply` relies on the leader's [stamp](crate::Builder::stamp), for example for its time. A node whose
+    /// builder has no stamp then refuses to start. The default is false.
+    fn needs_stamp(&self) -> bool {
+        false
+    }
+
     /// Like `apply`, but the typed machine can stop its node with a reason.
     #[doc(hidden)]
     fn apply_or_stop(&mut self, commands: &[Command<'_>]) -> Result<Vec<Response>, String> {

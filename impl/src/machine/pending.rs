@@ -88,9 +88,16 @@ pub(crate) const LONGEST_STAMP: usize = 64;
 
 /// See [`Builder::stamp`](crate::Builder::stamp).
 #[derive(Clone)]
-pub(crate) struct Stamper(pub(crate) Arc<dyn Fn() -> Option<Vec<u8>> + Send + Sync>);
+pub(crate) struct Stamper(Arc<dyn Fn() -> Option<Vec<u8>> + Send + Sync>);
 
 impl Stamper {
+    pub(crate) fn of<const N: usize>(
+        stamp: impl Fn() -> Option<[u8; N]> + Send + Sync + 'static,
+    ) -> Stamper {
+        const { assert!(N <= LONGEST_STAMP, "a stamp has at most 64 bytes") };
+        Stamper(Arc::new(move || stamp().map(Vec::from)))
+    }
+
     /// The entry with a stamp after its command, if a command ends in it. Without a stamp, the error is the entry.
     fn stamp(&self, entry: Payload) -> Result<Payload, Payload> {
         let Some(end) = command_end(&entry) else { return Ok(entry) };

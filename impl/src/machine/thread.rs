@@ -164,8 +164,8 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     /// Takes a snapshot or commits, if that is due after a batch of so many bytes.
     fn save_if_due(&mut self, last: EntryId, bytes: u64) -> Result<(), String> {
         let is_due = self.schedule.applied(last.index, bytes);
-        let can_repeat = self.machine.typed_parts().is_some_and(|it| it.can_repeat_snapshot());
-        if is_due || can_repeat || self.real == RealSnapshot::Wanted {
+        let is_needed = self.machine.typed_parts().is_some_and(|it| it.needs_snapshot());
+        if is_due || is_needed || self.real == RealSnapshot::Wanted {
             self.snapshot()?;
         }
 

@@ -12,6 +12,7 @@ use crate::client::handle::Handle;
 use crate::client::replica::Replica;
 use crate::driver::errors::StopReason;
 use crate::machine::StateMachine;
+use crate::machine::pending::Stamper;
 use crate::machine::typed::{State, TypedMachine};
 use crate::memory::MemoryDisk;
 use crate::memory::Network;
@@ -29,6 +30,7 @@ use crate::runtime::limits::Limits;
 pub struct Cluster<M> {
     params: Params,
     limits: Limits,
+    stamper: Option<Stamper>,
     seed: u64,
     starts: u64,
     /// The first start, on the runtime's clock and on that of the nodes.
@@ -57,6 +59,7 @@ impl<M: StateMachine> Cluster<M> {
         Cluster {
             params,
             limits: Limits::default(),
+            stamper: None,
             seed,
             starts: 0,
             origin: None,
@@ -71,6 +74,16 @@ impl<M: StateMachine> Cluster<M> {
     #[must_use]
     pub fn with_limits(self, limits: Limits) -> Cluster<M> {
         Cluster { limits, ..self }
+    }
+
+    /// Sets the [stamp](Builder::stamp) of every node that starts later. Without this call, commands have no stamp,
+    /// even if the state machine [needs one](StateMachine::needs_stamp).
+    #[must_use]
+    pub fn with_stamp<const N: usize>(
+        self,
+        stamp: impl Fn() -> Option<[u8; N]> + Send + Sync + 'static,
+    ) -> Cluster<M> {
+        Cluster { stamper: Some(Stamper::of(stamp)), ..self }
     }
 
     /// Adds an empty disk for a new node. The node does not run yet, and is not a member until you
@@ -112,7 +125,9 @@ impl<M: StateMachine> Cluster<M> {
 
         self.starts += 1;
         let seed = self.seed.wrapping_add(self.starts.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        let builder = Builder::new(id).params(self.params).limits(self.limits).seed(seed);
+        let mut builder = Builder::new(id).params(self.params).limits(self.limits).seed(seed);
+        builder.stamper = self.stamper.clone();
+        builder.may_lack_stamp = true;
 
         let wire = self.network.attach(id, INBOX);
         let storage = self.disk(id).open();
@@ -191,12 +206,29 @@ impl<S: State> Replica<S> {
     /// replica. To restart or isolate nodes, use a [`Cluster`] and [`Replica::of`].
     ///
     /// # Panics
-    /// Outside a tokio runtime.
+    /// Outside a tokio runtime, or if the default value cannot be stored.
     #[must_use]
     pub fn in_memory(size: u64) -> Vec<Self> {
+        Replica::start_in_memory(size, None)
+    }
+
+    /// Like [`Replica::in_memory`], with this [stamp](Builder::stamp) at every node.
+    ///
+    /// # Panics
+    /// As for [`Replica::in_memory`].
+    #[must_use]
+    pub fn in_memory_with_stamp<const N: usize>(
+        size: u64,
+        stamp: impl Fn() -> Option<[u8; N]> + Send + Sync + 'static,
+    ) -> Vec<Self> {
+        Replica::start_in_memory(size, Some(Stamper::of(stamp)))
+    }
+
+    fn start_in_memory(size: u64, stamper: Option<Stamper>) -> Vec<Self> {
         let params = Params::new(span(Duration::from_millis(500)), span(Duration::from_millis(50)));
         let mut cluster = Cluster::new(size, params, 1, |_| TypedMachine::<S>::default());
-        cluster.start_all().expect("the parameters are valid, and the disks are empty");
+        cluster.stamper = stamper;
+        cluster.start_all().unwrap_or_else(|error| panic!("{error}"));
         cluster.handles().filter_map(Replica::of).collect()
     }
 }

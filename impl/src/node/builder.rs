@@ -13,7 +13,7 @@ use crate::driver::verifier::Verify;
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::StoreOwner;
 use crate::machine::first_state::FirstState;
-use crate::machine::pending::{LONGEST_STAMP, Stamper};
+use crate::machine::pending::Stamper;
 use crate::machine::replaced_state::ReplacedState;
 use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::host::{NodeHost, Process};
@@ -54,7 +54,9 @@ pub struct Builder {
     pub(super) level: u32,
     pub(super) stuck_after: Duration,
     pub(super) preferred: PreferredLeaders,
-    pub(super) stamper: Option<Stamper>,
+    pub(crate) stamper: Option<Stamper>,
+    /// A test's cluster also starts a state machine that lacks its stamp.
+    pub(crate) may_lack_stamp: bool,
     pub(crate) verify: Verify,
     pub(super) first_state: FirstState,
     /// The owner of a durable machine's store, once the directory is open.
@@ -90,6 +92,7 @@ impl Builder {
             stuck_after: Duration::from_secs(5),
             preferred: PreferredLeaders::default(),
             stamper: None,
+            may_lack_stamp: false,
             verify: Verify::Off,
             first_state: FirstState::UnownedStore,
             owner: None,
@@ -196,13 +199,14 @@ impl Builder {
     /// `stamp` must not wait. While it returns `None`, a leader refuses commands as
     /// [`Overloaded`](crate::ProposeError::Overloaded). A later stamp may reach the log before an
     /// earlier one.
+    ///
+    /// Without this call, a node refuses to start a state machine that [needs a stamp](StateMachine::needs_stamp).
     #[must_use]
     pub fn stamp<const N: usize>(
         self,
         stamp: impl Fn() -> Option<[u8; N]> + Send + Sync + 'static,
     ) -> Builder {
-        const { assert!(N <= LONGEST_STAMP, "a stamp has at most 64 bytes") };
-        Builder { stamper: Some(Stamper(Arc::new(move || stamp().map(Vec::from)))), ..self }
+        Builder { stamper: Some(Stamper::of(stamp)), ..self }
     }
 
     /// Makes the node check each of its steps against the proof and against the claims about one

@@ -10,7 +10,7 @@ use crate::client::abandoned::{self, AbandonedCommands};
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
-use crate::client::{membership, raise_level};
+use crate::client::{membership, raise_level, typed_first_state};
 use crate::driver::control::{Control, offer_added};
 use crate::driver::errors::StopReason;
 use crate::driver::reads::ReadPath;
@@ -114,6 +114,7 @@ impl ClientEnds {
 
         abandoned::start(&handle, given_up, driver.limits.forward_patience);
         raise_level::start(&handle);
+        typed_first_state::start(&handle);
         membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
         handle
     }

@@ -3,6 +3,7 @@
 pub(crate) mod builder;
 mod client_ends;
 mod first_state;
+mod machine_checks;
 pub(crate) mod open;
 mod parts;
 pub(crate) mod salvage;
@@ -55,6 +56,12 @@ pub enum StartError {
          every node without leases, or choose another clock"
     )]
     ClockStops,
+    /// The state machine [needs a stamp](StateMachine::needs_stamp), and the builder has none.
+    #[error(
+        "the state machine relies on the leader's stamp, but this node would stamp no command, so time \
+         would stand still: call `Builder::stamp`"
+    )]
+    NoStamp,
     /// The log begins with a snapshot, but the storage does not have that snapshot.
     #[error(
         "the snapshot up to entry {} is missing. Keep the directory, and check its disk and its \
@@ -126,6 +133,7 @@ impl Builder {
     /// * [`StartError::Limits`] if [`Limits::validate`](crate::Limits::validate) fails.
     /// * [`StartError::ClockStops`] if the clock is unsuitable for a lease.
     /// * [`StartError::WrongStore`] and [`StartError::OtherType`] if the stored state is not this node's or this type's.
+    /// * [`StartError::NoStamp`] if the state machine needs a stamp, and gets none.
     /// * [`StartError::StateMissing`] and [`StartError::NotRestored`] if the storage is damaged or
     ///   belongs to another state machine. If only the snapshot of a [`DiskStorage`](crate::disk::DiskStorage) is
     ///   damaged, a node with other members starts, and asks them for a snapshot.
@@ -150,6 +158,7 @@ impl Builder {
         machine: M,
     ) -> Result<RunningNode, StartError> {
         self.refuse_first_state()?;
+        self.check_machine(&machine, &storage)?;
 
         let disk: Option<&DiskStorage> = (&storage as &dyn Any).downcast_ref();
         self.replaced = disk.and_then(ReplacedState::of);

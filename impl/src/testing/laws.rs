@@ -67,6 +67,7 @@ pub fn entry(bytes: &[u8]) -> bool {
             LoggedRequest::Close(session) => envelope::close(session),
             LoggedRequest::Piece(piece) => envelope::piece(piece),
             LoggedRequest::Rise(level) => envelope::rise(level),
+            LoggedRequest::FirstState(state) => envelope::first_state(state),
         };
         assert_eq!(&written[..], bytes);
     }

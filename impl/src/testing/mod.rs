@@ -89,4 +89,4 @@ pub use self::no_state::NoState;
 #[cfg(any(test, feature = "testing"))]
 pub use self::sim::kit::{Client, Faults, SimulatedFile, Simulation, Violation};
 #[cfg(any(test, feature = "testing"))]
-pub use self::upgrade::check_upgrade;
+pub use self::upgrade::{check_upgrade, check_upgrade_with_stamps};

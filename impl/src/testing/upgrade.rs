@@ -5,10 +5,11 @@ use std::time::Duration;
 use quorate_spec::{EntryId, Index, Term};
 
 use super::sim::kit::typed::text;
+use crate::machine::pending::LONGEST_STAMP;
 use crate::machine::typed::cbor::DecodeProgress;
 use crate::machine::typed::cbor::items::CborItem;
 use crate::machine::typed::encoding::{
-    StoredState, decode_answer, decode_command, decode_state, encode_command,
+    StoredState, decode_answer, decode_command, decode_state, encode_command, encode_state,
 };
 use crate::machine::typed::fingerprint::Fingerprint;
 use crate::machine::typed::{State, TypedMachine};
@@ -24,16 +25,16 @@ const CLOCK_TICK: Duration = Duration::from_secs(1);
 /// Checks that a cluster can go from the [`State`] `Old` to `New`, one node after the other. Keep a copy of the old
 /// types in your tests for that.
 ///
-/// Both versions apply the old commands, as each version encodes them, and then each new command whose
-/// [level](State::level) the old version knows. After each command, each version restarts from its own snapshot and
+/// Both versions begin with the old version's default value. They apply the old commands, as each version encodes
+/// them, and then each new command whose [level](State::level) the old version knows. After each command, each version restarts from its own snapshot and
 /// from the other's. At the end the level rises, and the new version gets all new commands.
 ///
 /// The check sees only what your samples reach. So give it every kind of command, each optional field both set and
 /// unset, and several items for each collection. It waits one second, to find an `apply` that reads a clock. For the
 /// first version of a program, pass the same type twice.
 ///
-/// The check sets no stamp, so it misses a change of [`State::apply_stamp`]. It also ignores the order of a map's
-/// entries, even in a map that keeps an order of its own, such as an `IndexMap`.
+/// The versions may differ in the new version's [`State::DROPPED_FIELDS`]. If your value takes stamps, use
+/// [`check_upgrade_with_stamps`]. The check ignores the order of a map's entries, even in a map that keeps an order of its own, such as an `IndexMap`.
 ///
 /// ```
 /// use serde::{Deserialize, Serialize};
@@ -64,9 +65,33 @@ pub fn check_upgrade<Old: State, New: State>(
     old_commands: impl IntoIterator<Item = Old::Command>,
     new_commands: impl IntoIterator<Item = New::Command>,
 ) {
+    check_upgrade_with_stamps::<Old, New, 0>(old_commands, new_commands, |_| []);
+}
+
+/// Like [`check_upgrade`], but each command has a [stamp](crate::Builder::stamp). `stamp` gets the command's position in
+/// the log, from 1 on: `check_upgrade_with_stamps::<Old, New, _>(old, new, u64::to_le_bytes)`.
+///
+/// # Panics
+/// As for [`check_upgrade`].
+#[track_caller]
+pub fn check_upgrade_with_stamps<Old: State, New: State, const N: usize>(
+    old_commands: impl IntoIterator<Item = Old::Command>,
+    new_commands: impl IntoIterator<Item = New::Command>,
+    stamp: impl Fn(u64) -> [u8; N],
+) {
+    const { assert!(N <= LONGEST_STAMP, "a stamp has at most 64 bytes") };
     let histories =
         histories::<Old, New>(Vec::from_iter(old_commands), Vec::from_iter(new_commands));
-    if let Err(why) = histories.and_then(|histories| check::<Old, New>(&histories)) {
+
+    let checked = histories.and_then(|mut logs| {
+        for log in &mut logs {
+            for (position, command) in (1..).zip(&mut log.commands) {
+                command.extend(stamp(position));
+            }
+        }
+        check::<Old, New>(&logs)
+    });
+    if let Err(why) = checked {
         panic!("{why}");
     }
 }
@@ -135,16 +160,29 @@ fn histories<Old: State, New: State>(
 }
 
 fn check<Old: State, New: State>(logs: &[UpgradeLog]) -> Result<(), String> {
+    let first_state = encode_state(Old::default())
+        .map_err(|why| format!("The old version cannot store its default value: {why}."))?;
     let mut runs = Vec::new();
     for log in logs {
-        let old = VersionRun::of::<Old>("old", &log.commands[..log.shared])?;
-        runs.push((old, VersionRun::of::<New>("new", &log.commands)?));
+        let old = VersionRun::of::<Old>("old", &first_state, &log.commands[..log.shared])?;
+        runs.push((old, VersionRun::of::<New>("new", &first_state, &log.commands)?));
     }
+
+    let drops = !New::DROPPED_FIELDS.is_empty();
+    let differ_in_dropped_fields =
+        |first: &CapturedValue, second: &CapturedValue| drops && first.is_same_for::<New>(second);
+    let with_advice = |why| match drops {
+        true => format!(
+            "{why} To drop a field, first deploy a version in which it has `#[serde(default)]`, and in \
+             which no answer and no other field depends on it."
+        ),
+        false => why,
+    };
     let together = runs.iter().try_for_each(|(old, new)| {
         compare_answers::<Old, New>(old, new)?;
-        new.restart_from::<New>(old)?;
-        old.restart_from::<Old>(new)?;
-        new.restart_from::<New>(new)
+        new.restart_from::<New>(old, NEVER)?;
+        old.restart_from::<Old>(new, &differ_in_dropped_fields).map_err(with_advice)?;
+        new.restart_from::<New>(new, NEVER)
     });
     if together.is_ok() {
         std::thread::sleep(CLOCK_TICK);
@@ -182,9 +220,14 @@ fn compare_answers<Old: State, New: State>(
     Ok(())
 }
 
+/// Whether two values that differ still count as equal.
+type Tolerance<'a> = &'a dyn Fn(&CapturedValue, &CapturedValue) -> bool;
+const NEVER: Tolerance<'_> = &|_, _| false;
+
 /// One version applies a log from its beginning, as after a restart without a snapshot.
 struct VersionRun<'a> {
     version: &'static str,
+    first_state: &'a [u8],
     commands: &'a [Vec<u8>],
     answers: Vec<Vec<u8>>,
     /// The value before the first command, and after each command.
@@ -192,9 +235,14 @@ struct VersionRun<'a> {
 }
 
 impl<'a> VersionRun<'a> {
-    fn of<S: State>(version: &'static str, commands: &'a [Vec<u8>]) -> Result<Self, String> {
-        let mut run = VersionRun { version, commands, answers: Vec::new(), values: Vec::new() };
-        let mut machine = TypedMachine::<S>::default();
+    fn of<S: State>(
+        version: &'static str,
+        first_state: &'a [u8],
+        commands: &'a [Vec<u8>],
+    ) -> Result<Self, String> {
+        let mut run =
+            VersionRun { version, first_state, commands, answers: Vec::new(), values: Vec::new() };
+        let mut machine = run.begin::<S>()?;
         run.values.push(run.capture(&machine, 0)?);
         for at in 0..commands.len() {
             let answer = run.apply(&mut machine, at)?;
@@ -210,15 +258,25 @@ impl<'a> VersionRun<'a> {
         Ok(run)
     }
 
+    /// A machine that has the cluster's first state.
+    fn begin<S: State>(&self) -> Result<TypedMachine<S>, String> {
+        let mut machine = TypedMachine::<S>::default();
+        machine.restore(&mut &self.first_state[..]).map_err(|why| {
+            let version = self.version;
+            format!("A node of the {version} version would stop at the old default value: {why}.")
+        })?;
+        Ok(machine)
+    }
+
     /// Further nodes of this version apply the same log.
     fn repeat<S: State>(&self) -> Result<(), String> {
         for _ in 0..REPETITIONS {
             if let Some(difference) =
-                self.follow(TypedMachine::<S>::default(), 0, self.commands.len())?
+                self.follow(self.begin::<S>()?, 0, self.commands.len(), NEVER)?
             {
                 return Err(format!(
-                    "The {} version is not deterministic: two nodes differ {difference}. `apply` and \
-                     `Default` must not use a clock, random numbers, a global variable or the order of a \
+                    "The {} version is not deterministic: two nodes differ {difference}. `apply` \
+                     must not use a clock, random numbers, a global variable or the order of a \
                      `HashMap`.",
                     self.version
                 ));
@@ -228,7 +286,11 @@ impl<'a> VersionRun<'a> {
     }
 
     /// At each point, a node of this version restores the writer's snapshot, and goes on.
-    fn restart_from<S: State>(&self, writer: &VersionRun<'_>) -> Result<(), String> {
+    fn restart_from<S: State>(
+        &self,
+        writer: &VersionRun<'_>,
+        tolerates: Tolerance<'_>,
+    ) -> Result<(), String> {
         let node = if self.version == "old" { "an old node" } else { "a new node" };
         for (at, written) in writer.values.iter().enumerate().take(self.values.len()) {
             let snapshot =
@@ -238,7 +300,7 @@ impl<'a> VersionRun<'a> {
                 .restore(&mut &written.snapshot[..])
                 .map_err(|why| format!("After it gets {snapshot}, {node} would stop: {why}."))?;
             let end = self.commands.len().min(at + COMMANDS_AFTER_RESTART);
-            if let Some(difference) = self.follow(machine, at, end)? {
+            if let Some(difference) = self.follow(machine, at, end, tolerates)? {
                 let advice = match self.version == writer.version {
                     true => "A snapshot must hold all that `apply` reads, so skip no such field",
                     false => {
@@ -261,13 +323,14 @@ impl<'a> VersionRun<'a> {
         mut machine: TypedMachine<S>,
         from: usize,
         to: usize,
+        tolerates: Tolerance<'_>,
     ) -> Result<Option<String>, String> {
         for at in from..=to {
             let expected = &self.values[at];
             // Encoding each value would take much longer than hashing it.
             if fingerprint(&machine).ordered != expected.fingerprint.ordered {
                 let found = self.capture(&machine, at)?;
-                if !expected.is_same::<S>(&found) {
+                if !expected.is_same::<S>(&found) && !tolerates(expected, &found) {
                     return Ok(Some(format!(
                         "{}: {}",
                         self.describe(at),
@@ -337,6 +400,15 @@ impl CapturedValue {
     fn is_same<S: State>(&self, other: &CapturedValue) -> bool {
         let decoded = || decode_state::<S>(&self.snapshot).map(|state| hash(&state));
         is_same(self.fingerprint, other.fingerprint, &decoded)
+    }
+
+    /// Whether a program with the type `S` restores both as the same value.
+    fn is_same_for<S: State>(&self, other: &CapturedValue) -> bool {
+        let decoded = |value: &Self| decode_state::<S>(&value.snapshot).map(|state| hash(&state));
+        match (decoded(self), decoded(other)) {
+            (Ok(first), Ok(second)) => is_same(first, second, &|| decoded(self)),
+            _ => false,
+        }
     }
 
     /// Names the innermost part in which the two values differ.

@@ -1,12 +1,15 @@
 //! What a program that embeds Quorate relies on: typed writes, the leader's task, shared sessions, and tools that
 //! run its state machine as production does. Most tests run in tokio's paused time.
 
+mod default_value;
+mod dropped_data;
 mod leading;
 mod machines;
 mod parked;
 mod retries;
 mod rig;
 mod sessions;
+mod stamps;
 mod typed;
 mod upgrades;
 mod uuid_keys;

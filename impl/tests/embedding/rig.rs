@@ -28,7 +28,7 @@ impl State for Sum {
 
     fn apply(&mut self, text: String) -> usize {
         self.0 += text.len();
-        assert_ne!(text, "panic", "planted");
+        assert!(text != "panic", "planted");
         self.0
     }
 }

@@ -95,9 +95,12 @@ async fn a_new_command_is_refused_until_the_last_member_is_upgraded() -> Outcome
 #[tokio::test]
 async fn a_node_stops_at_an_unknown_command_and_continues_there_after_its_upgrade() -> Outcome {
     let hosts = Hosts::new();
-    let [new, _other] = [0, 1].map(|id| hosts.start::<Second<0>>(id).1);
-    let (old_node, old) = hosts.start::<First>(2);
+    let [(first, _), (second, _), (old_node, old)] = [0, 1, 2].map(|id| hosts.start::<First>(id));
     old.write(FirstCommand::Add).await?;
+    first.shutdown().await;
+    second.shutdown().await;
+
+    let [new, _other] = [0, 1].map(|id| hosts.start::<Second<0>>(id).1);
     assert_eq!(new.write(SecondCommand::Remove).await?, 0);
     let reason = soon("the node stops", old.handle().stopped()).await.to_string();
     assert!(reason.contains("cannot decode entry") && reason.contains("`Remove`"), "{reason}");

@@ -1,16 +1,16 @@
-//! A state with `Uuid` keys is saved and recovered. Release 5 cannot decode it, so it waits for all members.
+//! A state with `Uuid` keys is saved and recovered.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use quorate::tcp::Addresses;
 use quorate::{
-    Begin, NodeId, ReadLevel, Replica, ReplicaError, Salvage, SessionLimits, Site, State,
-    StateMachine, TypedMachine, Unhealthy,
+    Begin, NodeId, ReadLevel, Replica, Salvage, SessionLimits, Site, State, StateMachine,
+    TypedMachine, Unhealthy,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::patience::{PATIENCE, eventually, soon};
+use crate::patience::{PATIENCE, soon};
 use crate::rig::{Hosts, Outcome, builder, replica, site};
 
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
@@ -104,28 +104,17 @@ async fn founders_that_have_salvaged_the_same_hash_map_accept_each_other() -> Ou
     Ok(())
 }
 
-/// The third member is silent, so it may run release 5.
 #[tokio::test]
-async fn what_release_5_cannot_decode_fails_until_all_members_have_answered() -> Outcome {
+async fn a_silent_member_delays_no_command_and_no_snapshot_with_such_keys() -> Outcome {
     let hosts = Hosts::new();
     let [users, _other] = [0, 1].map(|id| hosts.start::<Users>(id).1);
-    let health = || users.handle().vitals().health();
-    let import = || Change::Import([(Uuid::max(), "imported".to_owned())].into());
-    users.write(Change::Spoil(false)).await?;
+    let import = Change::Import([(Uuid::max(), "imported".to_owned())].into());
+    assert_eq!(users.write(import).await?[&Uuid::nil()], 1);
     users.read(|_| ()).await?;
     users.handle().snapshot().await?;
-    assert_eq!(users.write(add(1)).await?[&Uuid::nil()], 1);
-    users.read(|_| ()).await?;
-    assert_ne!(health(), Err(Unhealthy::NoSnapshot));
-    let (written, saved) = tokio::join!(users.write(import()), users.handle().snapshot());
-    assert!(matches!(&written, Err(ReplicaError::BadCommand(why)) if why.contains("release 5")));
-    assert!(saved.is_err_and(|why| why.to_string().contains("release 5")));
-    eventually("the node says so", || (health() == Err(Unhealthy::NoSnapshot)).then_some(())).await;
 
     let (_node, last) = hosts.start::<Users>(2);
-    eventually("the node takes its snapshot after all", || health().ok()).await;
-    assert_eq!(users.write(import()).await?[&Uuid::nil()], 2);
-    assert_eq!(last.read(|users| users.names.len()).await?, 2);
+    assert_eq!(last.read(|users| users.names.len()).await?, 1);
     Ok(())
 }
 
@@ -143,7 +132,7 @@ async fn a_node_is_unhealthy_while_its_state_cannot_be_stored() -> Outcome {
 }
 
 #[test]
-fn a_state_that_release_5_could_store_keeps_its_format() -> Outcome {
+fn a_state_without_such_keys_has_the_compact_form() -> Outcome {
     let mut snapshot = Vec::new();
     TypedMachine::<Users>::default().snapshot()(&mut snapshot)?;
     assert!(snapshot.starts_with(b"QTYPED 1"));

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use quorate::{Command, EntryId, Replica, StateMachine, TypedMachine};
+use quorate::{Command, EntryId, Replica, ReplicaError, StateMachine, TypedMachine};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -125,6 +125,8 @@ enum Change {
     Beside(Tags, HashSet<Kind>, Vec<Kind>),
     Jobs(HashSet<Job>),
     Kinds(HashMap<Lowercase, Kind>),
+    Keys(HashMap<Tags, Kind>),
+    Readable(Tags, BTreeMap<char, Kind>),
     Steps(Vec<Step>),
     Padded(String, Vec<Job>),
     Flat {
@@ -147,11 +149,10 @@ where
 
 fn flat(tags: Tags) -> Change {
     let job = |name: &str, kind| Job { name: Lowercase(name.to_owned()), kind, rank: 0 };
-    let jobs = [job("A", Kind::Wash), job("B", Kind::Dry), job("C", Kind::Unknown)];
+    let jobs = [job("a", Kind::Wash), job("b", Kind::Dry), job("c", Kind::Unknown)];
     Change::Flat { tags, jobs: jobs.into(), rest: BTreeMap::new() }
 }
 
-/// The third member is silent, so only the form of release 5 can be written.
 #[tokio::test]
 async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
     let hosts = Hosts::new();
@@ -166,6 +167,8 @@ async fn a_hash_order_inside_a_text_refuses_no_write() -> Outcome {
             Change::Tagged([(tags(2), Kind::Wash), (tags(3), Kind::Dry)].into()),
             Change::Hidden(HiddenSet([(tags(2), Kind::Wash), (tags(3), Kind::Dry)].into())),
             Change::Beside(tags(4), kinds.into(), kinds.into()),
+            Change::Keys([(tags(4), Kind::Unknown), (tags(3), Kind::Dry)].into()),
+            Change::Readable(tags(4), [('a', Kind::Unknown)].into()),
             Change::Flat { tags: tags(2), jobs: HashSet::new(), rest: BTreeMap::new() },
         ];
         for change in changes {
@@ -205,52 +208,15 @@ async fn a_writer_decodes_a_long_command_with_such_texts_once() -> Outcome {
     Ok(())
 }
 
-/// Release 6 pairs changed keys by their position. It would compare `Unknown` with `Wash`, and stop.
-#[tokio::test]
-async fn a_command_whose_keys_change_is_logged_as_it_decodes() -> Outcome {
-    #[derive(Clone, Serialize, Deserialize)]
-    struct Sorted {
-        tags: Tags,
-        kinds: BTreeMap<Lowercase, Kind>,
-        #[serde(flatten)]
-        rest: BTreeMap<String, u8>,
-    }
-    let hosts = Hosts::new();
-    let (_first, writer) = hosts.start::<Latest<Sorted>>(0);
-    let (_second, reader) = hosts.start::<Latest<Value>>(1);
-
-    for count in [1, 20] {
-        let kinds = [("B", Kind::Unknown), ("aX", Kind::Wash)];
-        let kinds = kinds.map(|(key, kind)| (Lowercase(key.to_owned()), kind)).into();
-        writer.write(Sorted { tags: tags(count), kinds, rest: BTreeMap::new() }).await?;
-
-        let logged = reader.read(|it| it.value.clone()).await?.unwrap_or_default();
-        assert_eq!(logged["kinds"], json!({"ax": "Wash", "b": "Unknown"}), "{count} tags");
-    }
-    Ok(())
-}
-
 #[tokio::test(start_paused = true)]
-async fn a_command_that_changes_at_each_decoding_changes_only_once() -> Outcome {
-    #[derive(Clone, Serialize, Deserialize)]
-    #[serde(from = "u8")]
-    struct Hops(u8);
-    impl From<u8> for Hops {
-        fn from(hops: u8) -> Hops {
-            Hops(hops + 1)
-        }
+async fn a_hash_order_hides_no_change_of_a_command() -> Outcome {
+    let node = Replica::<Latest<Change>>::in_memory(1).remove(0);
+    for count in [1, 20] {
+        let job = Job { name: Lowercase("A".to_owned()), kind: Kind::Wash, rank: 0 };
+        let change = Change::Flat { tags: tags(count), jobs: [job].into(), rest: BTreeMap::new() };
+        assert!(matches!(node.write(change).await, Err(ReplicaError::BadCommand(_))));
+        node.write(flat(tags(count))).await?;
     }
-    #[derive(Clone, Serialize, Deserialize)]
-    struct Routed {
-        hops: Hops,
-        #[serde(flatten)]
-        kinds: BTreeMap<String, Vec<Kind>>,
-    }
-    let node = Replica::<Latest<Routed>>::in_memory(1).remove(0);
-
-    let kinds = [("kinds".to_owned(), vec![Kind::Unknown, Kind::Dry])].into();
-    node.write(Routed { hops: Hops(0), kinds }).await?;
-    assert_eq!(node.read(|it| it.value.as_ref().map(|it| it.hops.0)).await?, Some(1));
     Ok(())
 }
 

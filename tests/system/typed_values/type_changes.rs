@@ -110,7 +110,7 @@ impl From<Converted> for Untagged {
     }
 }
 
-/// The bytes that release 5 writes.
+/// The compact form.
 pub(crate) fn stored(mark: &[u8], value: &impl Serialize) -> Vec<u8> {
     let mut bytes = mark.to_vec();
     ciborium::into_writer(value, &mut bytes).expect("a vector accepts all bytes");
@@ -135,15 +135,15 @@ fn a_node_stops_at_a_command_of_which_it_would_lose_a_part() {
         (json!({"Unit": 5}), "more parts"),
         (json!({"Pair": [1, 2, 3]}), "more parts"),
         (json!({"Plain": {"name": "a", "owner": null}}), "owner"),
-        (json!({"Flat": {"name": "a", "owner": "b"}}), "Flat.owner"),
+        (json!({"Flat": {"name": "a", "owner": "b"}}), "a field in `Flat`"),
         (json!({"Tagged": {"kind": "Add", "title": "a", "owner": 0}}), "owner"),
         (json!({"Tagged": {"kind": "Clear", "only": "b"}}), "only"),
-        (json!({"Tagged": {"kind": "Pause"}}), "Pause"),
+        (json!({"Tagged": {"kind": "Pause"}}), "a value in `Tagged.kind`"),
         (json!({"Adjacent": {"content": {"name": "a", "owner": "b"}, "kind": "Add"}}), "owner"),
         (json!({"Untagged": {"name": "a", "owner": "b"}}), "owner"),
-        (json!({"Untagged": u64::MAX - 1}), "18446744073709551614"),
+        (json!({"Untagged": u64::MAX - 1}), "a value in `Untagged`"),
         (json!({"Former": {"kind": "Add", "name": "a", "owner": "b"}}), "owner"),
-        (json!({"Narrow": 0.1}), "0.1"),
+        (json!({"Narrow": 0.1}), "a value in `Narrow`"),
         (json!({"Set": [1, 1, 2]}), "Set"),
     ];
     let outcomes = cases.iter().map(|(command, named)| (command, named, apply(command)));
@@ -174,20 +174,19 @@ fn a_change_that_keeps_the_whole_value_neither_stops_a_node_nor_warns() {
         restore(7, &value).unwrap_or_else(|why| panic!("{value}: {why}"));
     }
     assert!(!log.has_line_with(&["type_changes::Reader", "stored_level=7"]));
-    // Release 5 accepted this, and nothing is lost.
+    // A field without a value is no loss.
     assert_eq!(apply(&json!({"Flat": {"name": "a", "owner": null}})), Ok(()));
 }
 
 #[test]
-fn a_node_names_each_field_of_a_snapshot_that_it_drops() -> Outcome {
+fn a_node_names_each_field_of_a_newer_snapshot_that_it_skips() -> Outcome {
     let log = warnings();
     restore(1, &json!({"Plain": {"name": "a", "first_lost": null, "second_lost": 2}}))?;
     assert!(log.has_line_with(&["first_lost", "second_lost"]));
-    // Release 5 started on such a snapshot of its own level too.
-    for (level, field) in [(1, "flat_lost"), (0, "own_lost")] {
-        restore(level, &json!({"Flat": {"name": "a", field: 1}}))?;
-        assert!(log.has_line_with(&[field]), "{field}");
-    }
+    restore(1, &json!({"Flat": {"name": "a", "flat_lost": 1}}))?;
+    assert!(log.has_line_with(&["a field in `value.Flat`"]));
+    restore(0, &json!({"Flat": {"name": "a", "own_lost": 1}}))
+        .expect_err("the writer is not newer");
     Ok(())
 }
 
@@ -221,16 +220,17 @@ async fn a_node_stops_at_a_field_that_is_new_in_a_key() -> Outcome {
     Ok(())
 }
 
-/// The third member is silent, so the entry may be one that release 5 has already applied.
 #[tokio::test]
-async fn beside_release_5_a_node_drops_a_hidden_field_as_that_release_does_and_warns() -> Outcome {
-    let log = warnings();
+async fn a_node_stops_at_a_hidden_field_although_a_member_is_silent() -> Outcome {
     let hosts = Hosts::new();
     let (_node, new) = hosts.start::<Latest<Value>>(0);
     let (_node, old) = hosts.start::<Latest<Reader>>(1);
-    new.write(json!({"Flat": {"name": "a", "replayed_field": 1}})).await?;
-    assert!(old.read(|it| matches!(it.value, Some(Reader::Flat { .. }))).await?);
-    assert!(log.has_line_with(&["replayed_field"]));
+    new.write(json!("Unit")).await?;
+
+    // The writer may lose its leader with that node.
+    tokio::spawn(async move { new.write(json!({"Flat": {"name": "a", "owner": 1}})).await });
+    let reason = soon("the node stops", old.handle().stopped()).await.to_string();
+    assert!(reason.contains("a field in `Flat`"), "{reason}");
     Ok(())
 }
 

@@ -189,13 +189,14 @@ macro_rules! finds {
 finds! {
     the_check_finds_an_unset_field_that_stops_old_nodes: WritesAnUnsetField,
         r#"An old node would stop at the command {"Add": {"name": "a", "owner": null}}"#;
-    the_check_finds_a_field_without_a_level: ForgetsTheLevelOfAField, "unknown field `owner`";
+    the_check_finds_a_field_without_a_level: ForgetsTheLevelOfAField, "would lose the field `Add.owner`";
     the_check_finds_a_command_without_a_level: ForgetsTheLevelOfACommand,
         r#"An old node would stop at the command "Measure""#;
     the_check_finds_a_new_field_that_counts_old_commands: CountsOldCommands,
         "`count` is 1 at one node, and 0 at the other";
     the_check_finds_another_answer: AnswersDifferently, "the old version answers 1, and the new one 2";
-    the_check_finds_a_field_that_the_new_version_loses: LosesAField, "`latest` is \"a\" at one node, and null";
+    the_check_finds_a_field_that_the_new_version_loses: LosesAField,
+        "a new node would stop: the stored value does not fit this program: `typed_values::upgrade_check::Jobs` would lose a value";
     the_check_finds_data_outside_the_snapshot: KeepsDataOutsideTheSnapshot, "`count` is 4 at one node, and 3";
     the_check_finds_the_order_of_a_hash_set: IteratesOverAHashSet, "The new version is not deterministic";
     the_check_finds_a_clock: ReadsTheClock, "The new version is not deterministic";
@@ -237,4 +238,81 @@ fn the_check_finds_a_removed_command() {
 #[should_panic = "its `LEVEL` is below the old one"]
 fn the_check_finds_a_level_that_falls() {
     check_upgrade::<Jobs, old::Jobs>([], []);
+}
+
+/// The versions in which a field goes. The last one also has another default.
+mod removal {
+    use super::*;
+
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct Required {
+        count: u8,
+        archive: Vec<u8>,
+    }
+
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct Optional {
+        count: u8,
+        #[serde(default)]
+        archive: Vec<u8>,
+    }
+
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Removed<const IS_DECLARED: bool> {
+        count: u8,
+    }
+
+    impl<const IS_DECLARED: bool> Default for Removed<IS_DECLARED> {
+        fn default() -> Self {
+            Removed { count: 100 }
+        }
+    }
+
+    impl State for Required {
+        type Command = u8;
+        type Answer = ();
+
+        fn apply(&mut self, job: u8) {
+            self.count += 1;
+            self.archive.push(job);
+        }
+    }
+
+    impl State for Optional {
+        type Command = u8;
+        type Answer = ();
+
+        fn apply(&mut self, job: u8) {
+            self.count += 1;
+            self.archive.push(job);
+        }
+    }
+
+    impl<const IS_DECLARED: bool> State for Removed<IS_DECLARED> {
+        type Command = u8;
+        type Answer = ();
+        const LEVEL: u32 = 1;
+        const DROPPED_FIELDS: &[&str] = if IS_DECLARED { &["archive"] } else { &[] };
+
+        fn apply(&mut self, _: u8) {
+            self.count += 1;
+        }
+    }
+
+    #[test]
+    fn the_check_accepts_a_declared_removal_and_another_default() {
+        check_upgrade::<Optional, Removed<true>>([1, 2], [3]);
+    }
+
+    #[test]
+    #[should_panic = "would lose the field `archive`"]
+    fn the_check_finds_a_removal_that_is_not_declared() {
+        check_upgrade::<Optional, Removed<false>>([1, 2], [3]);
+    }
+
+    #[test]
+    #[should_panic = "first deploy a version in which it has `#[serde(default)]`"]
+    fn the_check_finds_an_old_node_that_needs_the_removed_field() {
+        check_upgrade::<Required, Removed<true>>([1, 2], [3]);
+    }
 }

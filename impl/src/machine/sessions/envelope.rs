@@ -23,6 +23,8 @@ pub(crate) enum LoggedRequest<'a> {
     Piece(Piece<'a>),
     /// Raise the cluster's level to at least this one.
     Rise(ClusterLevel),
+    /// Begin with this typed value, unless the state machine has begun.
+    FirstState(&'a [u8]),
 }
 
 const PLAIN: u8 = 0;
@@ -32,6 +34,10 @@ const CLOSE: u8 = 3;
 const PIECE: u8 = 4;
 const LAST_PIECE: u8 = 5;
 const RISE: u8 = 6;
+
+/// Ends a first state. Its last byte is the kind [`OPEN`], so earlier releases take the entry for a malformed one, and
+/// skip it. It therefore needs no level, which a transport without letters could not raise.
+const FIRST_STATE: &[u8] = b"QFIRST 1\x02";
 
 /// The bytes after a command of a session: three numbers and the kind.
 pub(super) const NAMED_TRAILER: usize = 3 * 8 + 1;
@@ -79,6 +85,11 @@ pub(crate) fn rise(level: ClusterLevel) -> Payload {
     with_trailer(Vec::new(), &[level.to_number()], RISE)
 }
 
+/// Encodes the first state of a typed value.
+pub(crate) fn first_state(state: &[u8]) -> Payload {
+    [state, FIRST_STATE].concat().into()
+}
+
 /// The place in an entry at which a command ends. `None` if no command ends in this entry.
 pub(crate) fn command_end(entry: &[u8]) -> Option<usize> {
     // The last piece of a long entry ends like that entry, before its own trailer.
@@ -107,6 +118,7 @@ pub(crate) fn command_length(bytes: &[u8]) -> usize {
     match read(bytes) {
         Some(LoggedRequest::Plain(command) | LoggedRequest::Named(_, command)) => command.len(),
         Some(LoggedRequest::Piece(piece)) => piece.bytes.len(),
+        Some(LoggedRequest::FirstState(state)) => state.len(),
         Some(LoggedRequest::Open | LoggedRequest::Close(_) | LoggedRequest::Rise(_)) => 0,
         None => bytes.len(),
     }
@@ -135,6 +147,7 @@ pub(crate) fn read(bytes: &[u8]) -> Option<LoggedRequest<'_>> {
             Some(LoggedRequest::Named(name, command))
         }
         OPEN if rest.is_empty() => Some(LoggedRequest::Open),
+        OPEN => bytes.strip_suffix(FIRST_STATE).map(LoggedRequest::FirstState),
         CLOSE => Some(LoggedRequest::Close(SessionId(only_number(rest)?))),
         PIECE | LAST_PIECE => {
             let (rest, offset) = number(rest)?;
@@ -175,6 +188,15 @@ mod tests {
             let part = Piece { first, offset: 8, is_last, bytes: b"go" };
             assert_eq!(read(&piece(part)), Some(LoggedRequest::Piece(part)));
         }
+    }
+
+    #[test]
+    fn the_bytes_of_a_first_state_never_change() {
+        let entry = first_state(b"value");
+        assert_eq!(*entry, *b"valueQFIRST 1\x02");
+        assert_eq!(read(&entry), Some(LoggedRequest::FirstState(b"value")));
+        assert_eq!(read(&first_state(b"")), Some(LoggedRequest::FirstState(b"")));
+        assert_eq!(command_end(&entry), None, "it gets no stamp");
     }
 
     #[test]

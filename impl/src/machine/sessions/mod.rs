@@ -23,7 +23,8 @@ use tracing::info;
 
 use self::envelope::{LoggedRequest, read};
 pub(crate) use self::envelope::{
-    close, command_end, command_length, into_named, is_known, named, open, piece, plain, rise,
+    close, command_end, command_length, first_state, into_named, is_known, named, open, piece,
+    plain, rise,
 };
 use self::long_answers::LongAnswers;
 use self::pieces::{Pieces, UnfinishedCommands};
@@ -226,6 +227,10 @@ impl<M: StateMachine> Sessions<M> {
                     }
                     self.raise(level)?;
                 }
+                Some(LoggedRequest::FirstState(state)) => {
+                    self.flush(&mut fresh, &mut outcomes)?;
+                    self.adopt_first_state(id.index, state)?;
+                }
                 Some(LoggedRequest::Piece(piece)) => match self.pieces.add(id.index, piece) {
                     Ok(None) => {}
                     Ok(Some(whole)) => {
@@ -267,6 +272,13 @@ impl<M: StateMachine> Sessions<M> {
 
         self.flush(fresh, outcomes)?;
         Ok(self.table.admit(at, name))
+    }
+
+    fn adopt_first_state(&self, at: Index, state: &[u8]) -> Result<(), ApplyError> {
+        let adopted = self.typed_parts().map_or(Ok(()), |typed| typed.adopt_first_state(state));
+        adopted.map_err(|why| {
+            ApplyError::UnknownCommand(format!("entry {at} has the first state, but {why}"))
+        })
     }
 
     /// Applies an entry that was logged in pieces. Such an entry cannot be a piece itself.

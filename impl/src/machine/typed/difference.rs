@@ -20,8 +20,8 @@ const PLACES_PER_MAP: u64 = 32;
 
 #[derive(Clone, Copy)]
 pub(super) enum PartKind<'a> {
-    /// The key of the part's item. `shape` is the same for maps that have the same keys.
-    Key { key: CborItem<'a>, shape: u64 },
+    /// The key of the part's item in `map`. `shape` is the same for maps that have the same keys.
+    Key { key: CborItem<'a>, map: CborItem<'a>, shape: u64 },
     /// The item contains no other.
     Scalar,
     /// The item is a list that has at least so many elements.
@@ -129,7 +129,7 @@ impl<'a> PartWalk<'a, '_, '_> {
             let scope = Scope { place, context, ..scope };
 
             self.path.push(PathStep::Key(key));
-            self.report(PartKind::Key { key, shape }, value, scope);
+            self.report(PartKind::Key { key, map, shape }, value, scope);
             if key.is_map() || key.is_list() {
                 self.walk(key, scope);
             }
@@ -252,6 +252,11 @@ impl Difference {
         });
         found.new_floats.sort_by(f64::total_cmp);
         Some(found)
+    }
+
+    /// Whether `again` has a key that the stored item lacks.
+    pub(super) fn has_new_key(&self) -> bool {
+        !self.with_new_key.is_empty()
     }
 
     /// Passes each part of the stored item to `visit`, with its context.

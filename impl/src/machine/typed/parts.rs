@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::cbor::DecodeProgress;
 use super::fingerprint::Fingerprint;
+use super::restore::restore_state;
 use super::{SharedValue, State, encoding};
 use crate::machine::level::ClusterLevel;
 use crate::runtime::host::off_runtime;
@@ -20,18 +21,21 @@ pub(crate) type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()
 pub struct TypedParts {
     pub(crate) level: u32,
     pub(super) value: Arc<dyn AnyValue>,
-    pub(super) is_used: bool,
 }
 
 /// What a node and its typed machine tell each other.
 #[derive(Default)]
 pub(super) struct TypedFlags {
-    /// A member may run release 5. False for a machine outside of a node.
+    /// Release 5 may have written the next entries. False for a machine outside of a node.
     pub(super) beside_release_5: AtomicBool,
+    /// A first state, a command or a snapshot has reached the value.
+    pub(super) is_used: AtomicBool,
+    /// The value has grown from this program's default, which neither the log nor a snapshot has.
+    pub(super) needs_snapshot: AtomicBool,
     /// The value could not be encoded for the node's last snapshot.
     pub(super) snapshot_has_failed: Arc<AtomicBool>,
-    /// That snapshot was limited to the form of release 5.
-    snapshot_was_limited: AtomicBool,
+    /// Lets one task at a time propose the first state.
+    first_state_turn: tokio::sync::Mutex<()>,
 }
 
 impl TypedParts {
@@ -39,7 +43,33 @@ impl TypedParts {
     pub(crate) fn check_unused(self) -> Result<(), String> {
         let why = "this `TypedMachine` already holds data. Use a new one. To begin a new cluster with \
                    that data, call `Builder::found_from_machine`, with a new directory";
-        if self.is_used { Err(why.to_owned()) } else { Ok(()) }
+        if self.is_used() { Err(why.to_owned()) } else { Ok(()) }
+    }
+
+    /// Whether a first state, a command or a snapshot has reached the value.
+    pub(crate) fn is_used(&self) -> bool {
+        self.value.flags().is_used.load(Ordering::Acquire)
+    }
+
+    /// The bytes of this program's default value.
+    pub(crate) fn encode_default(&self) -> Result<Vec<u8>, String> {
+        self.value.encode_default()
+    }
+
+    /// Waits until no other task of this node proposes the first state.
+    pub(crate) async fn first_state_turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.value.flags().first_state_turn.lock().await
+    }
+
+    /// Takes a first state from the log. Only the earliest one counts, and only before any command. No bytes stand for
+    /// a value that the log cannot hold.
+    pub(crate) fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String> {
+        if self.is_used() { Ok(()) } else { self.value.adopt_first_state(bytes) }
+    }
+
+    /// Whether only a snapshot can keep a later change of `Default` from altering the replay of the log.
+    pub(crate) fn needs_snapshot(&self) -> bool {
+        self.value.flags().needs_snapshot.load(Ordering::Acquire)
     }
 
     /// The level of the entries that the machine gets next.
@@ -47,16 +77,9 @@ impl TypedParts {
         self.value.flags().beside_release_5.store(level.admits_release_5(), Ordering::Release);
     }
 
-    /// Captures the value for a snapshot that every member can decode.
+    /// Captures the value for the node's own snapshot, whose failure makes the node unhealthy.
     pub(crate) fn snapshot_for_members(self) -> SnapshotWriter {
         self.value.snapshot_for_members()
-    }
-
-    /// Whether the last snapshot has failed, and the cluster's level has risen since.
-    pub(crate) fn can_repeat_snapshot(&self) -> bool {
-        let flags = self.value.flags();
-        flags.snapshot_was_limited.load(Ordering::Acquire)
-            && !flags.beside_release_5.load(Ordering::Acquire)
     }
 
     /// Is true while the node's last snapshot has failed.
@@ -74,6 +97,8 @@ impl TypedParts {
 
 pub(super) trait AnyValue: Any + Send + Sync {
     fn flags(&self) -> &TypedFlags;
+    fn encode_default(&self) -> Result<Vec<u8>, String>;
+    fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String>;
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter;
     fn fingerprint(&self) -> Option<Fingerprint>;
 }
@@ -83,17 +108,30 @@ impl<S: State> AnyValue for SharedValue<S> {
         &self.flags
     }
 
+    fn encode_default(&self) -> Result<Vec<u8>, String> {
+        encoding::encode_state(S::default())
+    }
+
+    fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String> {
+        if bytes.is_empty() {
+            self.flags.needs_snapshot.store(true, Ordering::Release);
+        } else {
+            let state = restore_state(bytes, &DecodeProgress::default())?;
+            self.value.write(|value| value.state = state);
+        }
+
+        self.value.write(|value| value.has_logged_first_state = true);
+        self.flags.is_used.store(true, Ordering::Release);
+        Ok(())
+    }
+
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter {
         let state = self.value.blocking_read(|value| value.state.clone());
-        let is_limited = self.flags.beside_release_5.load(Ordering::Acquire);
-        self.flags.snapshot_was_limited.store(false, Ordering::Release);
+        self.flags.needs_snapshot.store(false, Ordering::Release);
 
         Box::new(move |out| {
-            let bytes = encoding::encode_snapshot(state, is_limited);
-            let has_failed = bytes.is_err();
-            self.flags.snapshot_has_failed.store(has_failed, Ordering::Release);
-            self.flags.snapshot_was_limited.store(is_limited && has_failed, Ordering::Release);
-
+            let bytes = encoding::encode_state(state);
+            self.flags.snapshot_has_failed.store(bytes.is_err(), Ordering::Release);
             out.write_all(&bytes.map_err(io::Error::other)?)
         })
     }

@@ -145,8 +145,7 @@ fn an_older_program_skips_neither_a_command_nor_a_field() -> Result<(), String> 
 }
 
 #[test]
-fn a_snapshot_may_have_an_unknown_field_only_if_its_writer_has_another_level() -> Result<(), String>
-{
+fn a_snapshot_may_have_an_unknown_field_only_if_its_writer_is_newer() -> Result<(), String> {
     let new = vec![New::Add { job: "a".into(), rank: 0 }];
     let same_level = encode_state(Latest::<_, 0>(new.clone()))?;
     assert!(decode_state::<Latest<Old>>(&same_level).is_err_and(|why| why.contains("rank`")));
@@ -179,20 +178,19 @@ fn the_bytes_of_the_readable_form_never_change() -> Result<(), String> {
 }
 
 #[test]
-fn a_readable_snapshot_may_lose_a_field_only_if_its_writer_has_another_level() -> Result<(), String>
-{
+fn a_readable_snapshot_may_lose_a_field_only_if_its_writer_is_newer() -> Result<(), String> {
     let new = vec![BTreeMap::from([('k', New::Add { job: "a".into(), rank: 0 })])];
     let same_level = encode_state(Latest::<_, 0>(new.clone()))?;
-    assert!(encoding::SNAPSHOT.is_readable(&same_level));
+    assert!(same_level.starts_with(encoding::SNAPSHOT.readable));
     let refused = decode_state::<Latest<BTreeMap<char, Old>>>(&same_level);
-    assert!(refused.is_err_and(|why| why.contains("`0.k.Add.rank`")));
+    assert!(refused.is_err_and(|why| why.contains("`*.*.Add.rank`")));
     let restored: Latest<BTreeMap<char, Old>> = decode_state(&encode_state(Latest::<_, 1>(new))?)?;
     assert_eq!(restored.0[0][&'k'], Old::Add { job: "a".into() });
     Ok(())
 }
 
 #[test]
-fn a_flattened_value_that_release_5_accepted_is_refused_only_as_a_command_that_loses_data() {
+fn a_flattened_value_that_would_change_is_no_command_and_no_snapshot() {
     #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
     struct Flat {
         name: Lowercase,
@@ -201,32 +199,18 @@ fn a_flattened_value_that_release_5_accepted_is_refused_only_as_a_command_that_l
         rest: BTreeMap<String, u8>,
     }
     let flat = |name: &str, limit| Flat { name: Lowercase(name.into()), limit, rest: [].into() };
-    assert_eq!(round_trip(flat("A", None)), Ok(flat("a", None)));
-    assert!(round_trip(flat("a", Some(None))).is_err_and(|why| why.contains("becomes `None`")));
-    assert!(encode_state::<Latest<_>>(Latest(vec![flat("a", Some(None))])).is_ok());
-}
+    for (value, words) in
+        [(flat("A", None), "normalises"), (flat("a", Some(None)), "becomes `None`")]
+    {
+        assert!(round_trip(value.clone()).is_err_and(|why| why.contains(words)));
+        assert!(
+            encode_state::<Latest<_>>(Latest(vec![value])).is_err_and(|why| why.contains(words))
+        );
+    }
 
-/// Release 6 stops at `Unknown` in a hash set, unless the whole command comes back unchanged.
-#[test]
-fn a_changing_command_is_logged_as_it_decodes() -> Result<(), String> {
-    #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-    enum Kind {
-        Known,
-        #[serde(other)]
-        Unknown,
-    }
-    #[derive(Clone, Serialize, Deserialize)]
-    struct Flat {
-        #[serde(flatten)]
-        jobs: BTreeMap<String, HashSet<(Lowercase, Kind)>>,
-    }
-    for kind in [Kind::Known, Kind::Unknown] {
-        let jobs = [(Lowercase("NAME".into()), kind), (Lowercase("b".into()), Kind::Known)];
-        let command = Flat { jobs: [("jobs".to_owned(), jobs.into())].into() };
-        let bytes = encode_command::<Latest<Flat>>(command)?;
-        assert!(bytes.windows(4).any(|text| text == b"name"));
-    }
-    Ok(())
+    let healthy = flat("a", Some(Some(1)));
+    assert_eq!(round_trip(healthy.clone()), Ok(healthy.clone()));
+    assert!(encode_state::<Latest<_>>(Latest(vec![healthy])).is_ok());
 }
 
 #[test]

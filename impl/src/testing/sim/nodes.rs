@@ -137,6 +137,7 @@ async fn start(
         .scrub_rate(if plan.scrubs { 1 << 20 } else { 0 })
         .scrub_period(std::time::Duration::ZERO)
         .preferred_leaders((plan.preferred)(id));
+    builder.stamper = workload.stamper(world, id);
     if plan.broken.is_none() {
         // This also checks requests and starts. A broken promise is for the cluster's claims to find.
         builder.verify = Verify::WithoutFile;

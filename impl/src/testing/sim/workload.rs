@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
+use quorate_spec::NodeId;
+
 use super::clients;
 use super::machine::SimMachine;
 use super::plan::FaultScenario;
 use super::world::SimWorld;
 use crate::machine::StateMachine;
+use crate::machine::pending::Stamper;
 
 /// A state machine and its clients.
 pub(super) trait Workload: Clone + Send + Sync + 'static {
@@ -14,6 +17,11 @@ pub(super) trait Workload: Clone + Send + Sync + 'static {
 
     /// The state machine for one life of a node. It has to pass every command on to `tape`.
     fn machine(&self, tape: SimMachine) -> Self::Machine;
+
+    /// The stamp of this node.
+    fn stamper(&self, _world: &SimWorld, _id: NodeId) -> Option<Stamper> {
+        None
+    }
 
     /// Starts the clients, which work until the faults are over.
     fn start_clients(&self, world: &Arc<SimWorld>);

@@ -65,7 +65,7 @@ pub(super) struct WorldState {
     pub(super) may_withhold_leases: bool,
     connections: Arc<SimConnections>,
     alarm: Arc<Notify>,
-    began: Instant,
+    pub(super) began: Instant,
 }
 
 /// Crashes a node after `left` more boundaries of the kind `at`, or of any kind.

@@ -4,6 +4,7 @@
 //! `tag`, `untagged` or `flatten`, and then always asks for the readable form. ciborium has only the compact one, so
 //! this folder has a writer and a reader for the other.
 
+pub(super) mod error_text;
 pub(crate) mod items;
 mod reader;
 pub(super) mod writer;
@@ -24,7 +25,7 @@ pub(super) const MOST_NAMES: usize = 32;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CborForm {
-    /// The only form of release 5.
+    /// Each type chooses its shortest form.
     Compact,
     /// Each type is stored as it would be in JSON, but a key can have any type.
     Readable,
@@ -36,6 +37,7 @@ pub(super) struct Decoded<T> {
     /// The number of bytes that were read.
     pub(super) length: usize,
     /// The paths of stored fields that the type lacks. Only the compact form has any, and serde hides some.
+    /// A path has the keys of maps, so no message may quote it.
     pub(super) unknown_fields: Vec<String>,
 }
 
@@ -51,7 +53,7 @@ impl CborForm {
         match self {
             CborForm::Readable => writer::emit(value, &mut out, DEEPEST),
             CborForm::Compact => ciborium::into_writer(value, out).map_err(|error| match error {
-                ciborium::ser::Error::Value(why) => why,
+                ciborium::ser::Error::Value(why) => error_text::of_encoder(&why),
                 ciborium::ser::Error::Io(error) => error.to_string(),
             }),
         }
@@ -67,7 +69,7 @@ impl CborForm {
             return self.read_untracked(bytes, progress);
         }
 
-        // serde_ignored refuses most keys that are no strings. So does release 5, which must decode this form.
+        // serde_ignored refuses most keys that are no strings. A value with such keys gets the readable form.
         let (Tracked { value, unknown_fields }, length) = read_compact(bytes, progress)?;
         Ok(Decoded { value, length, unknown_fields })
     }
@@ -129,7 +131,7 @@ fn read_compact<T: DeserializeOwned>(
     let mut rest = Reporting { inner: bytes, progress };
     match ciborium::de::from_reader_with_buffer(&mut rest, scratch) {
         Ok(value) => Ok((value, bytes.len() - rest.inner.len())),
-        Err(Error::Semantic(_, why)) => Err(why),
+        Err(Error::Semantic(_, why)) => Err(error_text::of_decoder(&why, bytes)),
         Err(Error::Syntax(at)) => Err(format!("byte {at} is no CBOR")),
         Err(Error::Io(_)) => Err(TOO_SHORT.to_owned()),
         Err(Error::RecursionLimitExceeded) => Err(TOO_DEEP.to_owned()),

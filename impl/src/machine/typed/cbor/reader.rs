@@ -5,8 +5,8 @@ use std::fmt::Display;
 
 use serde::de::value::SeqDeserializer;
 use serde::de::{
-    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error as _,
-    IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor,
+    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, MapAccess,
+    SeqAccess, VariantAccess, Visitor,
 };
 use serde::{Deserialize, forward_to_deserialize_any};
 use thiserror::Error;
@@ -15,7 +15,7 @@ use super::items::{
     BYTES, CLOSE, CborItem, FALSE, ItemHead, NEGATIVE, NULL, OPEN_LIST, OPEN_MAP, TEXT, TRUE,
     UNSIGNED,
 };
-use super::{DEEPEST, DecodeProgress, TOO_DEEP, TOO_SHORT};
+use super::{DEEPEST, DecodeProgress, TOO_DEEP, TOO_SHORT, error_text};
 
 /// `serde_json::value::RawValue` writes a struct of this name, and reads it as a newtype.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
@@ -26,10 +26,15 @@ pub(super) fn read<T: DeserializeOwned>(
     progress: &DecodeProgress<'_>,
 ) -> Result<(T, usize), String> {
     let mut reader = ValueReader { rest: bytes, depth: 0, progress };
-    match T::deserialize(&mut reader) {
-        Ok(value) => Ok((value, bytes.len() - reader.rest.len())),
-        Err(ReadError { why, within: Some(name) }) => Err(format!("{why}, in a `{name}`")),
-        Err(ReadError { why, within: None }) => Err(why),
+    let ReadError { why, is_own, within } = match T::deserialize(&mut reader) {
+        Ok(value) => return Ok((value, bytes.len() - reader.rest.len())),
+        Err(error) => error,
+    };
+
+    let why = if is_own { why } else { error_text::of_decoder(&why, bytes) };
+    match within {
+        Some(name) => Err(format!("{why}, in a `{name}`")),
+        None => Err(why),
     }
 }
 
@@ -37,11 +42,17 @@ pub(super) fn read<T: DeserializeOwned>(
 #[error("{why}")]
 struct ReadError {
     why: String,
+    /// This reader has written the text, so it has no data.
+    is_own: bool,
     /// The innermost type that has failed.
     within: Option<&'static str>,
 }
 
 impl ReadError {
+    fn own(why: &str) -> ReadError {
+        ReadError { why: why.to_owned(), is_own: true, within: None }
+    }
+
     fn within(self, name: &'static str) -> ReadError {
         let is_of_serde = name.starts_with("serde::") || name.starts_with("serde_core::");
         let is_generated = name.contains("::__");
@@ -54,7 +65,7 @@ impl ReadError {
 
 impl de::Error for ReadError {
     fn custom<T: Display>(why: T) -> Self {
-        ReadError { why: why.to_string(), within: None }
+        ReadError { why: why.to_string(), is_own: false, within: None }
     }
 }
 
@@ -84,14 +95,14 @@ struct ValueReader<'de, 'a, 'b> {
 impl<'de> ValueReader<'de, '_, '_> {
     fn token(&mut self) -> Read<Token<'de>> {
         self.progress.step();
-        let head = ItemHead::read(self.rest).ok_or_else(|| ReadError::custom(TOO_SHORT))?;
+        let head = ItemHead::read(self.rest).ok_or_else(|| ReadError::own(TOO_SHORT))?;
 
         let token = match (self.rest[0], head.major, head.argument) {
             (NULL, ..) => Token::Null,
             (FALSE, ..) => Token::Bool(false),
             (TRUE, ..) => Token::Bool(true),
             (OPEN_LIST | OPEN_MAP, ..) if self.depth == DEEPEST => {
-                return Err(ReadError::custom(TOO_DEEP));
+                return Err(ReadError::own(TOO_DEEP));
             }
             (OPEN_LIST, ..) => Token::List,
             (OPEN_MAP, ..) => Token::Map,
@@ -103,15 +114,13 @@ impl<'de> ValueReader<'de, '_, '_> {
             (_, BYTES, _) => return self.string(head).map(Token::Bytes),
             (_, TEXT, _) => {
                 let text = str::from_utf8(self.string(head)?);
-                return text.map(Token::Text).map_err(ReadError::custom);
+                return text.map(Token::Text).map_err(|_| ReadError::own("a text is no UTF-8"));
             }
             // The two tags of long integers, and the three widths of floats (RFC 8949, §3.4.3 and §3.3).
             (0xc2, ..) => return self.number().map(Token::LongUnsigned),
             (0xc3, ..) => return self.number().map(Token::LongNegative),
             (0xf9..=0xfb, ..) => return self.number().map(Token::Float),
-            (other, ..) => {
-                return Err(ReadError::custom(format!("no value begins with {other:#x}")));
-            }
+            _ => return Err(ReadError::own("the bytes are no CBOR")),
         };
 
         self.depth += usize::from(matches!(token, Token::List | Token::Map));
@@ -121,13 +130,14 @@ impl<'de> ValueReader<'de, '_, '_> {
 
     fn string(&mut self, head: ItemHead) -> Read<&'de [u8]> {
         let parts = self.rest[head.length..].split_at_checked(head.string_length());
-        let (string, rest) = parts.ok_or_else(|| ReadError::custom(TOO_SHORT))?;
+        let (string, rest) = parts.ok_or_else(|| ReadError::own(TOO_SHORT))?;
         self.rest = rest;
         Ok(string)
     }
 
     fn number<T: DeserializeOwned>(&mut self) -> Read<T> {
-        ciborium::de::from_reader_with_buffer(&mut self.rest, &mut []).map_err(ReadError::custom)
+        let number = ciborium::de::from_reader_with_buffer(&mut self.rest, &mut []);
+        number.map_err(|_| ReadError::own("a number is damaged"))
     }
 
     fn is_at(&self, byte: u8) -> bool {
@@ -142,8 +152,8 @@ impl<'de> ValueReader<'de, '_, '_> {
                 self.depth -= 1;
                 Ok(())
             }
-            Some(_) => Err(ReadError::custom("the stored value has more parts than its type")),
-            None => Err(ReadError::custom(TOO_SHORT)),
+            Some(_) => Err(ReadError::own("the stored value has more parts than its type")),
+            None => Err(ReadError::own(TOO_SHORT)),
         }
     }
 
@@ -221,13 +231,13 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de, '_, '_> {
                 let value = visitor.visit_enum(&mut *self)?;
                 self.close().map(|()| value)
             }
-            _ => Err(ReadError::custom("the stored value is no variant of an enum")),
+            _ => Err(ReadError::own("the stored value is no variant of an enum")),
         }
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         let item = CborItem::first(self.rest, self.progress);
-        let item = item.ok_or_else(|| ReadError::custom(TOO_SHORT))?;
+        let item = item.ok_or_else(|| ReadError::own(TOO_SHORT))?;
         self.rest = &self.rest[item.bytes.len()..];
         visitor.visit_unit()
     }

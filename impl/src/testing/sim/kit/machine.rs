@@ -46,20 +46,36 @@ pub(in super::super) struct Recorded<M> {
     history: Arc<Mutex<ClientHistory<M>>>,
     is_durable: bool,
     is_typed: bool,
+    /// So many bytes follow each command.
+    stamp_length: usize,
 }
 
 /// Separates the unique name of a command from the user's bytes.
 pub(super) const END_OF_NAME: u8 = b'#';
 
 impl<M: StateMachine> Recorded<M> {
-    pub(super) fn new(machine: M, tape: SimMachine, history: Arc<Mutex<ClientHistory<M>>>) -> Self {
+    pub(super) fn new(
+        machine: M,
+        tape: SimMachine,
+        history: Arc<Mutex<ClientHistory<M>>>,
+        stamp_length: usize,
+    ) -> Self {
         let who = MachineOrigin { id: tape.id, restored: None };
         let is_typed = machine.typed_parts().is_some();
         let machine = ThreadedMachine::new(machine);
         let is_durable = machine.call_store(|_| ()).is_some();
         let user = Arc::new(Mutex::new(UserMachine { machine, applied: Index::ZERO, who }));
         lock(&history).machines.insert(tape.id, Arc::clone(&user));
-        Recorded { user, tape, history, is_durable, is_typed }
+        Recorded { user, tape, history, is_durable, is_typed, stamp_length }
+    }
+
+    /// The command's name, and the user's bytes with their stamp. The simulation's own command has only a name.
+    fn split<'a>(&self, command: &Command<'a>) -> (&'a [u8], Option<&'a [u8]>) {
+        let unstamped = &command.bytes[..command.bytes.len() - self.stamp_length];
+        match unstamped.iter().position(|byte| *byte == END_OF_NAME) {
+            Some(end) => (&unstamped[..end], Some(&command.bytes[end + 1..])),
+            None => (unstamped, None),
+        }
     }
 }
 
@@ -67,11 +83,9 @@ impl<M: StateMachine> StateMachine for Recorded<M> {
     fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
         let (mut names, mut own) = (Vec::new(), Vec::new());
         for command in commands {
-            let end = command.bytes.iter().position(|byte| *byte == END_OF_NAME);
-            // The simulation itself writes a command without a name.
-            let (name, bytes) = command.bytes.split_at(end.unwrap_or(command.bytes.len()));
+            let (name, bytes) = self.split(command);
             names.push(Command { bytes: name, ..*command });
-            own.extend(bytes.get(1..).map(|bytes| Command { bytes, ..*command }));
+            own.extend(bytes.map(|bytes| Command { bytes, ..*command }));
         }
         let mut responses = self.tape.apply(&names);
         let mut user = lock(&self.user);
@@ -87,7 +101,7 @@ impl<M: StateMachine> StateMachine for Recorded<M> {
         }
         let mut answered = answered.into_iter();
         for (response, command) in responses.iter_mut().zip(commands) {
-            if command.bytes.contains(&END_OF_NAME) {
+            if self.split(command).1.is_some() {
                 *response = answered.next().unwrap_or_default();
             }
         }

@@ -15,7 +15,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_spec::NodeId;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 pub use self::client::Client;
 pub use self::file::SimulatedFile;
@@ -30,6 +32,7 @@ use super::run;
 use super::workload::Workload;
 use super::world::SimWorld;
 use crate::machine::StateMachine;
+use crate::machine::pending::Stamper;
 use crate::runtime::host::off_runtime;
 use crate::runtime::lock::lock;
 
@@ -41,7 +44,19 @@ pub struct Simulation<M> {
     nodes: u64,
     lasts: Duration,
     faults: Faults,
+    stamp: Option<SimulatedStamp>,
 }
+
+/// See [`Simulation::stamp`].
+#[derive(Clone)]
+struct SimulatedStamp {
+    length: usize,
+    /// Makes the stamp of a node. It gets the run's beginning, and how far the node's clock is ahead.
+    for_node: Arc<dyn Fn(Instant, Duration) -> Stamper + Send + Sync>,
+}
+
+/// With faulty clocks, each node's time is so far ahead of the previous node's.
+const CLOCK_SKEW: Duration = Duration::from_millis(500);
 
 type Running = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -115,6 +130,7 @@ impl<M: StateMachine> Simulation<M> {
             nodes: 3,
             lasts: Duration::from_secs(10),
             faults: Faults::ALL,
+            stamp: None,
         }
     }
 
@@ -140,6 +156,24 @@ impl<M: StateMachine> Simulation<M> {
     #[must_use]
     pub fn faults(self, faults: Faults) -> Self {
         Simulation { faults, ..self }
+    }
+
+    /// Sets the [stamp](crate::Builder::stamp) of every node. `stamp` gets the node's simulated time, which begins near
+    /// zero. With faulty clocks, the nodes' times differ, so a new leader's time may be behind.
+    #[must_use]
+    pub fn stamp<const N: usize>(
+        self,
+        stamp: impl Fn(Duration) -> [u8; N] + Send + Sync + 'static,
+    ) -> Self {
+        let stamp = Arc::new(stamp);
+        let for_node = move |began: Instant, ahead: Duration| {
+            let stamp = Arc::clone(&stamp);
+            Stamper::of(move || Some(stamp(began.elapsed() + ahead)))
+        };
+        Simulation {
+            stamp: Some(SimulatedStamp { length: N, for_node: Arc::new(for_node) }),
+            ..self
+        }
     }
 
     /// Runs the simulation with each of these seeds.
@@ -204,7 +238,12 @@ impl<M: StateMachine> Simulation<M> {
 
 impl<M> Clone for Simulation<M> {
     fn clone(&self) -> Self {
-        Simulation { machine: Arc::clone(&self.machine), client: Arc::clone(&self.client), ..*self }
+        Simulation {
+            machine: Arc::clone(&self.machine),
+            client: Arc::clone(&self.client),
+            stamp: self.stamp.clone(),
+            ..*self
+        }
     }
 }
 
@@ -242,7 +281,20 @@ impl<M: StateMachine> Workload for UserWorkload<M> {
             world.passes(id, life, Boundary::Applied)
         });
         lock(&self.history).files.insert(id, file.clone());
-        Recorded::new((self.simulation.machine)(file), tape, Arc::clone(&self.history))
+        let stamp_length = self.simulation.stamp.as_ref().map_or(0, |stamp| stamp.length);
+        Recorded::new(
+            (self.simulation.machine)(file),
+            tape,
+            Arc::clone(&self.history),
+            stamp_length,
+        )
+    }
+
+    fn stamper(&self, world: &SimWorld, id: NodeId) -> Option<Stamper> {
+        let stamp = self.simulation.stamp.as_ref()?;
+        let steps = if self.simulation.faults.clocks { id.0 as u32 - 1 } else { 0 };
+        let began = world.lock().began;
+        Some((stamp.for_node)(began, CLOCK_SKEW * steps))
     }
 
     fn start_clients(&self, world: &Arc<SimWorld>) {

@@ -1,0 +1,113 @@
+//! Collects what a value shows of its types while it serializes: the names of fields and variants, and shared cells.
+
+use std::collections::HashSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use serde::Serialize;
+
+use super::cbor::DecodeProgress;
+use super::cbor::writer::{Collection, TokenSink, emit};
+use super::stack::levels_of_this_thread;
+
+/// Every text in here is a part of the program, so a message may quote it.
+#[derive(Default)]
+pub(super) struct TypeSurvey {
+    /// Lacks the fields of a struct with `flatten`, which serde shows like the keys of a map.
+    names: HashSet<&'static [u8]>,
+    /// A type such as `Arc<Mutex<_>>`, through which a clone changes with its original.
+    pub(super) shared_cell: Option<&'static str>,
+}
+
+impl TypeSurvey {
+    /// Covers as much of the value as can be serialized on this thread.
+    pub(super) fn of(value: &impl Serialize, progress: &DecodeProgress<'_>) -> TypeSurvey {
+        let found = TypeSurvey::default();
+        let mut sink = Surveyor { found, recent: [""; RECENT], progress };
+        // A type need not have a readable form.
+        let _ = catch_unwind(AssertUnwindSafe(|| emit(value, &mut sink, levels_of_this_thread())));
+        sink.found
+    }
+
+    pub(super) fn has_name(&self, name: &[u8]) -> bool {
+        self.names.contains(name)
+    }
+}
+
+/// A prime, so that the addresses of texts spread evenly.
+const RECENT: usize = 251;
+
+struct Surveyor<'a, 'b> {
+    found: TypeSurvey,
+    /// A large value repeats few texts. Their addresses are cheaper to compare than their letters.
+    recent: [&'static str; RECENT],
+    progress: &'a DecodeProgress<'b>,
+}
+
+impl Surveyor<'_, '_> {
+    fn is_new(&mut self, text: &'static str) -> bool {
+        let before = std::mem::replace(&mut self.recent[text.as_ptr().addr() % RECENT], text);
+        !std::ptr::eq(before, text)
+    }
+}
+
+impl TokenSink for Surveyor<'_, '_> {
+    fn scalar(&mut self, _: &[u8], _: &[u8]) {
+        self.progress.step();
+    }
+
+    fn open(&mut self, _: Collection) {}
+
+    fn close(&mut self) {}
+
+    fn name(&mut self, name: &'static str) {
+        if self.is_new(name) {
+            self.found.names.insert(name.as_bytes());
+        }
+    }
+
+    fn part_type(&mut self, type_name: &'static str) {
+        if self.is_new(type_name) && has_shared_cell(type_name) {
+            self.found.shared_cell.get_or_insert(type_name);
+        }
+    }
+}
+
+/// Looks only at the type itself and at the arguments of the standard library's types. Any other type may have its
+/// own `Clone`.
+fn has_shared_cell(type_name: &str) -> bool {
+    let is_standard = ["alloc::", "core::", "std::"]
+        .iter()
+        .any(|root| type_name.trim_start_matches('&').starts_with(root));
+    let is_cell = |content: &str| {
+        let path = content.split(['<', '>', ',']).next().unwrap_or_default();
+        path.ends_with("::Mutex") || path.ends_with("::RwLock") || path.contains("::atomic::Atomic")
+    };
+    is_standard && type_name.split("sync::Arc<").skip(1).any(is_cell)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::any::type_name;
+    use std::collections::BTreeMap;
+    use std::sync::atomic::AtomicU64;
+    use std::sync::{Arc, Mutex, RwLock};
+
+    use super::*;
+
+    #[test]
+    fn only_a_cell_inside_an_arc_is_shared() {
+        let shared = [
+            type_name::<Arc<Mutex<u8>>>(),
+            type_name::<&Arc<AtomicU64>>(),
+            type_name::<BTreeMap<u8, Option<Arc<RwLock<u8>>>>>(),
+        ];
+        assert_eq!(shared.map(has_shared_cell), [true; 3]);
+
+        let own = [
+            type_name::<Arc<BTreeMap<u8, u8>>>(),
+            type_name::<Mutex<u8>>(),
+            type_name::<Mutex<Arc<u8>>>(),
+        ];
+        assert_eq!(own.map(has_shared_cell), [false; 3]);
+    }
+}
