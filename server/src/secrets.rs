@@ -3,6 +3,7 @@
 //! A password has no mark, and may stand in place of any word. So a message repeats a word of the operator only
 //! after its flag has accepted it, and the name of a file only if that file exists.
 
+use std::fmt::Display;
 use std::path::Path;
 
 /// Why a flag refuses a value. The text is fixed, so it cannot repeat the value. The program prints no other error
@@ -19,13 +20,18 @@ impl From<BadValue> for String {
 
 /// Reads a file, which the error calls "the `kind` file".
 pub(crate) fn read_secret(kind: &str, file: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(file).map_err(|error| {
-        let advice = match file.exists() {
-            true => "",
-            false => ". Give the file's path, not its content. The name is hidden, because it may be a secret",
-        };
-        format!("cannot read the {kind} file {}: {error}{advice}", shown(file))
-    })
+    std::fs::read(file).map_err(|error| unreadable(kind, file, &error))
+}
+
+/// The error for a file that cannot be read. It calls the file "the `kind` file".
+pub(crate) fn unreadable(kind: &str, file: &Path, error: &dyn Display) -> String {
+    let advice = match file == Path::new("-") || file.exists() {
+        true => "",
+        false => {
+            ". Check that the file exists, and give its path, not its content. The name is hidden, because it may be a secret"
+        }
+    };
+    format!("cannot read the {kind} file {}: {error}{advice}", shown(file))
 }
 
 /// As much of a path as exists.

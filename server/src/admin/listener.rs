@@ -1,7 +1,8 @@
 //! Accepts the connections of operators, up to a limit, and keeps web pages out.
 
 use std::collections::VecDeque;
-use std::io::Write;
+use std::error::Error as _;
+use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -191,9 +192,19 @@ async fn serve_one(
         }
     };
 
-    if let Err(error) = served {
-        debug!(%from, %error, "the connection of an operator has ended");
+    let Err(error) = served else { return };
+    match distrust(&error) {
+        Some(error) => {
+            warn!(%from, %error, "closed an operator's connection: its certificate is not trusted any more")
+        }
+        None => debug!(%from, %error, "the connection of an operator has ended"),
     }
+}
+
+/// The cause, if a reload has ended the connection. The library's streams then deny each read and write.
+fn distrust(error: &hyper::Error) -> Option<&io::Error> {
+    let cause = error.source()?.downcast_ref::<io::Error>();
+    cause.filter(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
 }
 
 /// No page may operate a cluster only because its reader can reach the address. A browser sends the header

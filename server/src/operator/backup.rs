@@ -22,7 +22,7 @@ use crate::admin::report::{MemberReport, Restored};
 use crate::admin::stream::{self, STALL};
 use crate::files::{blame_temporary_folder, is_dash_on_terminal, is_standard_output, temporary};
 use crate::store::count;
-use crate::{CommandError, advice, logging};
+use crate::{CommandError, advice, logging, secrets};
 
 /// Saves all keys to a file, while the cluster works
 #[derive(Args, Debug)]
@@ -91,9 +91,9 @@ async fn lineages(client: &AdminClient) -> Result<Vec<Lineage>, CommandError> {
 impl Restore {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let Restore { file, overwrite, target } = self;
-        let unreadable = |error| format!("{}: {error}", crate::secrets::shown(&file));
-        let mut backup = open(&file).map_err(unreadable)?;
-        check(&mut backup).map_err(unreadable)?;
+        let mut backup =
+            open(&file).map_err(|error| secrets::unreadable("backup", &file, &error))?;
+        check(&mut backup).map_err(|error| format!("{}: {error}", secrets::shown(&file)))?;
 
         let client = AdminClient::new(&target)?;
         let moved = Arc::clone(&client.moved);

@@ -253,12 +253,13 @@ impl AdminClient {
     ) -> Result<Response<Incoming>, String> {
         let address = &self.address;
         let Security::Tls(tls) = &self.security else {
-            let advice = "Is this the node's --admin address, and does it need certificates?";
+            let advice = "Is this the node's --admin address? If it uses TLS, give an operator's \
+                          certificates, for example with --config operator.toml";
             let answer = exchange(stream, request).await;
             return answer.map_err(|error| format!("{address}: {error}. {advice}"));
         };
         let Some(id) = self.id else {
-            return Err(format!("say which node this is, for example --admin 1={address}"));
+            return Err(format!("say which node this is, as in --admin ID={address}"));
         };
 
         let stream = tls.connect_operator(stream, &self.cluster, id).await.map_err(|error| {
@@ -267,7 +268,8 @@ impl AdminClient {
         })?;
         exchange(stream, request).await.map_err(|error| {
             let name = operator_name(&self.cluster);
-            format!("{address}: {error}. Does your certificate have the name {name}?")
+            format!("{address}: {error}. The node may refuse your certificate: it must have the name {name}, \
+                 and must not be revoked. The node's log has the reason")
         })
     }
 }

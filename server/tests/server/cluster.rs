@@ -75,8 +75,8 @@ impl Node {
 pub(crate) fn free_port() -> u16 {
     let bind = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
     let claim = |port: u16| Some((bind(port)?, bind(port + 1).map(|_| port + 1)?));
-    let (kept, port) =
-        (9_000..10_000).chain(2_400..5_000).step_by(2).find_map(claim).expect("a port is free");
+    let ports = (9_000..10_000).chain(2_400..6_300).chain(1_100..2_400);
+    let (kept, port) = ports.step_by(2).find_map(claim).expect("a port is free");
     std::mem::forget(kept);
     port
 }

@@ -139,6 +139,9 @@ fn a_revoked_operator_and_node_are_cut_off_at_a_reload_that_fails_in_part() {
 
     assert_closes(&revoked);
     assert!(stolen.connect(&cluster, 1, "operator").unwrap().ask("/status").is_err());
+    eventually("the node logs the closing", || {
+        cluster.log(1).find("closed an operator's connection")
+    });
     eventually("the stolen node learns why", || cluster.log(STOLEN).find("it is revoked"));
     eventually("the stolen node is cut off", || {
         through_stolen.call("GET before").find("reaches no majority")
