@@ -175,6 +175,13 @@
 //!
 //! The two transfer metrics exist only during a transfer. Their `direction` is `to` or `from`.
 //!
+//! | Comparison of the replicas | Meaning |
+//! |---|---|
+//! | `quorate_compares` | 1 if the node [compares its state](Handle::comparison) with those of the other members |
+//! | `quorate_compared_index` | Latest entry at which it did |
+//! | `quorate_state_differs` | 1 while the node refuses reads and writes, because [its state differs](Handle::state_differs) |
+//! | `quorate_differing_members` | Members whose states differ |
+//!
 //! | Trouble | Meaning |
 //! |---|---|
 //! | `quorate_changes_of_role_total` | Role changes, by the new role (label `to`) |
@@ -246,6 +253,7 @@ pub use node::salvage::{Salvage, SalvageError, Salvaged};
 pub use node::{RunningNode, StartError};
 pub use runtime::clock;
 pub use runtime::limits::{Limits, LimitsError, SessionLimits};
+pub use telemetry::comparison::{ComparisonStatus, NotCompared};
 pub use telemetry::health::Unhealthy;
 pub use telemetry::obstacle::CommitObstacle;
 pub use telemetry::vitals::{Vitals, VitalsWatch};
@@ -285,6 +293,8 @@ mod documents {
     struct Backups;
     #[doc = include_str!("../../docs/embed/new-versions.md")]
     struct NewVersions;
+    #[doc = include_str!("../../docs/embed/comparison.md")]
+    struct Comparison;
     #[doc = include_str!("../../docs/embed/running.md")]
     struct Running;
 }

@@ -91,6 +91,10 @@ groups:
         expr: quorate_old_copies > 0
         labels: { severity: critical }
         annotations: { summary: "A member runs on an old copy of its directory: see quorate status" }
+      - alert: QuorateStateDiffers
+        expr: quorate_state_differs > 0
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has other keys than its peers, and refuses clients: see quorate status" }
       - alert: QuoratePauses
         expr: increase(quorate_pauses_total[10m]) > 3
         labels: { severity: warning }

@@ -34,7 +34,7 @@ impl Handle {
     /// founds a new cluster from the file.
     ///
     /// The export contains all that a [read](Handle::read) at this `level` would see. With
-    /// [`ReadLevel::Stale`], a node needs no quorum for it.
+    /// [`ReadLevel::Stale`], a node needs no quorum for it, and also exports a [state that differs](Handle::state_differs).
     ///
     /// The file gets its name only when it is complete. It may replace an export of an earlier state, but
     /// neither a newer export nor any other data. The call removes the `.part` files that dead exports to this
@@ -49,7 +49,12 @@ impl Handle {
         file: impl Into<PathBuf>,
     ) -> Result<EntryId, ExportError> {
         let file = file.into();
-        self.read(level).await?;
+        match self.read(level).await {
+            Err(ReadError::StateDiffers) if level == ReadLevel::Stale => {
+                tracing::warn!(node = %self.id, "exports a state that differs from that of other members");
+            }
+            read => drop(read?),
+        }
 
         let written = self.exporter.export(file.clone()).await.ok_or(ReadError::from(Stopped))?;
         written.map_err(|source| ExportError::Write { file, source })

@@ -7,6 +7,7 @@ use quorate_spec::{Index, NodeId, ReadView, Target, Term};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
 use crate::client::abandoned::AbandonedCommands;
+use crate::client::comparing::ComparisonWatch;
 use crate::client::long_commands::BegunCommand;
 use crate::client::membership::WeakHandle;
 use crate::client::preferred::PreferredLeaders;
@@ -56,6 +57,7 @@ pub struct Handle {
     pub(crate) known_level: ClusterLevel,
     pub(crate) unfinished: watch::Receiver<UnfinishedCommands>,
     pub(crate) abandoned: AbandonedCommands,
+    pub(crate) comparison: ComparisonWatch,
     pub(crate) preferred: PreferredLeaders,
     pub(crate) members: Arc<Members>,
     pub(crate) book: Option<AddressBook>,
@@ -181,6 +183,9 @@ impl Handle {
         if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
             return Err(ProposeError::Stopped);
         }
+        if self.state_differs() {
+            return Err(ProposeError::StateDiffers);
+        }
 
         let Some(term) = only_in else { return Ok(()) };
         let view = self.view();
@@ -213,7 +218,11 @@ impl Handle {
     /// # Errors
     /// [`ReadError`] says what to do next.
     pub async fn read(&self, level: ReadLevel) -> Result<Index, ReadError> {
-        self.reads.read(level).await
+        let check = || if self.state_differs() { Err(ReadError::StateDiffers) } else { Ok(()) };
+        check()?;
+        let index = self.reads.read(level).await?;
+        // The read may have waited for the verdict's entry.
+        check().map(|()| index)
     }
 
     /// The cluster's level, as far as this node has applied the log: see
@@ -282,6 +291,8 @@ impl Handle {
             packets: self.inbox.items(),
             packet_bytes: self.inbox.bytes(),
             certificate_expires: self.transport.upgrade().and_then(|it| it.certificate_expires()),
+            comparison: self.comparison(),
+            state_differs: self.state_differs(),
             traffic: self.transport.upgrade().map(|it| it.traffic()).unwrap_or_default(),
         })
     }

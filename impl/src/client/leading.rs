@@ -50,8 +50,13 @@ impl Handle {
         while let Some(ReadView { term, .. }) = self.view_when(leads).await {
             let has_ended = |view: &ReadView| !leads(view) || view.term != term;
             let work = async {
+                let mut caught_up = self.catch_up(ReadLevel::ReadIndex).await;
+                while caught_up.is_err() && self.state_differs() {
+                    self.comparison.agrees().await;
+                    caught_up = self.catch_up(ReadLevel::ReadIndex).await;
+                }
                 // The next leader may have served this read.
-                if self.catch_up(ReadLevel::ReadIndex).await.is_ok() && !has_ended(&self.view()) {
+                if caught_up.is_ok() && !has_ended(&self.view()) {
                     task(term).await;
                 }
                 // A task that has ended must not start again in this term.
@@ -111,6 +116,7 @@ impl Handle {
                 Err(ReadError::Stopped(_) | ReadError::Refused(Refusal::NotAVoter)) => {
                     return Err(Stopped);
                 }
+                Err(ReadError::StateDiffers) => return Err(Stopped),
                 Err(_) => sleep(PAUSE).await,
             }
         }

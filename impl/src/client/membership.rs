@@ -12,6 +12,7 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::Instrument;
 
+use super::comparing::ComparisonWatch;
 use super::handle::Handle;
 use super::member_change::{MemberChange, MemberError};
 use super::preferred::PreferredLeaders;
@@ -169,6 +170,7 @@ pub(super) struct WeakHandle {
     pub(super) id: NodeId,
     pub(super) is_durable: bool,
     pub(super) vitals: VitalsWatch,
+    pub(super) comparison: ComparisonWatch,
     pub(super) preferred: PreferredLeaders,
     control: mpsc::WeakSender<Control>,
     pub(super) proposer: Proposer,
@@ -220,6 +222,7 @@ impl WeakHandle {
             id: handle.id,
             is_durable: handle.is_durable,
             vitals: handle.vitals(),
+            comparison: handle.comparison.clone(),
             preferred: handle.preferred.clone(),
             control: handle.control.downgrade(),
             proposer: handle.proposer.clone(),

@@ -2,6 +2,7 @@
 
 pub(crate) mod abandoned;
 mod barrier;
+pub(crate) mod comparing;
 mod detached;
 mod direct_write;
 pub(crate) mod export;

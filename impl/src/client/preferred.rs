@@ -69,7 +69,8 @@ impl WeakHandle {
     /// `committed`, and would not hand leadership back.
     pub(super) fn is_fit(&self, leader: NodeId, committed: Index) -> bool {
         let hands_back = self.preferred.before(self.id).any(|id| id == leader);
-        !hands_back && self.vitals.can_serve().is_ok() && self.vitals.now().applied >= committed
+        let serves = self.vitals.can_serve().is_ok() && !self.comparison.standing.differs();
+        !hands_back && serves && self.vitals.now().applied >= committed
     }
 
     /// Looks at the preferred members whenever this node leads, until it stops.

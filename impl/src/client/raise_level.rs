@@ -49,7 +49,7 @@ impl Handle {
     }
 
     fn wanted_level(&self) -> ClusterLevel {
-        self.known_level.wanted(self.typed.is_some())
+        self.known_level.wanted(self.typed.is_some() || self.comparison.is_wanted())
     }
 }
 

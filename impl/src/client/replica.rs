@@ -81,6 +81,12 @@ pub enum ReplicaError {
         "the node has stopped, or is no member any more. Nothing was changed: ask another node"
     )]
     Stopped,
+    /// Nothing happened. This node's [value differs](Handle::state_differs) from that of other members.
+    #[error(
+        "this node's value differs from that of other members. Nothing was changed: ask another node, and \
+         see this node's log"
+    )]
+    StateDiffers,
     /// The command was sent, and may still be applied. Another write would be another command.
     #[error("the command may or may not be applied: repeat it only if a second one does no harm")]
     OutcomeUnknown,
@@ -158,7 +164,7 @@ impl<S: State> Replica<S> {
             self.machine.read(query).await
         };
         let found = timeout(self.timeout, read).await.map_err(|_| ReplicaError::Unavailable)?;
-        found.ok_or(ReplicaError::Stopped)
+        found.ok_or_else(|| refusal(self.handle()))
     }
 
     /// Returns once this node's value satisfies `query`. The call begins like [`Replica::read`], and runs `query`
@@ -184,7 +190,7 @@ impl<S: State> Replica<S> {
         };
 
         let found = timeout(self.timeout, wait).await.map_err(|_| ReplicaError::Unavailable)?;
-        found.ok_or(ReplicaError::Stopped)
+        found.ok_or_else(|| refusal(node))
     }
 
     /// Runs a task in each term that this node leads: see [`Handle::while_leading`]. Let the task write with
@@ -242,7 +248,7 @@ async fn await_progress(node: &Handle, applied: &mut watch::Receiver<Index>) -> 
     loop {
         node.check_proposer(None).ok()?;
         if let Ok(changed) = timeout(REMOVAL_CHECK, applied.changed()).await {
-            return changed.ok();
+            return changed.ok().filter(|()| !node.state_differs());
         }
     }
 }
@@ -313,7 +319,7 @@ impl TypedWrite {
     /// and a new cluster raises it after its first election.
     async fn await_level(&self, node: &Handle) -> Result<(), ReplicaError> {
         let caught_up = timeout_at(self.deadline, node.catch_up(ReadLevel::ReadIndex)).await;
-        caught_up.map_err(|_| ReplicaError::Unavailable)?.map_err(|_| ReplicaError::Stopped)?;
+        caught_up.map_err(|_| ReplicaError::Unavailable)?.map_err(|_| refusal(node))?;
 
         let mut level = node.level.clone();
         let end = self.deadline.min(Instant::now() + LEVEL_PATIENCE);
@@ -325,12 +331,18 @@ impl TypedWrite {
     }
 }
 
+/// Why this node serves no reads.
+fn refusal(node: &Handle) -> ReplicaError {
+    if node.state_differs() { ReplicaError::StateDiffers } else { ReplicaError::Stopped }
+}
+
 /// The meaning of an error after the last retry.
 fn explain(error: ProposeError) -> ReplicaError {
     match error {
         ProposeError::TooLarge { .. } => ReplicaError::BadCommand(error.to_string()),
         ProposeError::AnswerNotKept => ReplicaError::AnswerLost(error.to_string()),
         ProposeError::Stopped => ReplicaError::Stopped,
+        ProposeError::StateDiffers => ReplicaError::StateDiffers,
         _ if error.nothing_happened() => ReplicaError::Unavailable,
         _ => ReplicaError::OutcomeUnknown,
     }
@@ -345,6 +357,7 @@ impl ReplicaError {
             | ReplicaError::LevelTooLow { .. }
             | ReplicaError::Deposed
             | ReplicaError::Unavailable
+            | ReplicaError::StateDiffers
             | ReplicaError::Stopped => true,
             ReplicaError::OutcomeUnknown | ReplicaError::AnswerLost(_) => false,
         }

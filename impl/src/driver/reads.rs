@@ -52,6 +52,11 @@ pub enum ReadError {
          node's directory"
     )]
     Restarted,
+    /// This node's [state differs](crate::Handle::state_differs) from that of other members.
+    #[error(
+        "this node's state differs from that of other members: ask another node, and see this node's log"
+    )]
+    StateDiffers,
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),

@@ -44,6 +44,7 @@ impl<H: NodeHost> Driver<H> {
     ) -> Result<Option<(Outgoing, RequestContents)>, StopReason> {
         let base = self.node.log().base();
         let may_offer = self.snapshots.may_offer(peer, &self.node, self.agreement.book.is_some());
+        let may_offer = may_offer && !self.delivery.state_differs();
         let snapshot = || if may_offer { sendable(&*self.storage, base) } else { None };
         let in_memory = self.fetches.in_memory(Consumer::Peer(peer), &*self.storage);
         let room = self.outbox.room(peer, in_memory, &self.limits, &snapshot);
@@ -120,6 +121,9 @@ impl<H: NodeHost> Driver<H> {
     }
 
     fn send_snapshot(&mut self, sent: Outgoing, bytes: Option<&StateBytes>) {
+        if self.delivery.state_differs() {
+            return self.count_dropped();
+        }
         if let Some(bytes) = bytes {
             self.upkeep.sent.insert(sent.to, bytes.damage());
         }

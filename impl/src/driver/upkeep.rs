@@ -203,7 +203,11 @@ impl<H: NodeHost> Driver<H> {
     fn supplies(&mut self, peer: NodeId, lack: Lack) -> Result<bool, StopReason> {
         let is_stuck = self.observer.stalls.of_machine(self.clock.now()).is_some();
         let is_refused = self.agreement.refuses(self.node.id(), peer);
-        if is_stuck || is_refused || !self.removal.members.contains(peer) {
+        if is_stuck
+            || is_refused
+            || self.delivery.state_differs()
+            || !self.removal.members.contains(peer)
+        {
             return Ok(false);
         }
 

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::machine::StateMachine;
 use crate::machine::batch_pace::BatchPace;
+use crate::machine::comparison::standing::SharedStanding;
 use crate::machine::export::{ExportJob, Exporter};
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::{PendingProposals, ProposalAnswer};
@@ -58,6 +59,7 @@ pub(crate) struct MissingEntry(pub(crate) Index);
 pub(crate) struct ApplyQueue {
     queue: mpsc::Sender<MachineWork>,
     failure: MachineFailure,
+    standing: Arc<SharedStanding>,
     delivered: Index,
     commit_index: Index,
     /// A snapshot to restore before any later entry.
@@ -82,6 +84,7 @@ impl ApplyQueue {
         let delivery = ApplyQueue {
             queue,
             failure: MachineFailure::default(),
+            standing: Arc::default(),
             delivered: from,
             commit_index: from,
             restore: None,
@@ -110,6 +113,11 @@ impl ApplyQueue {
     /// Whether the machine keeps its own data.
     pub(crate) fn is_durable(&self) -> bool {
         self.durable.is_some()
+    }
+
+    /// Whether the machine's state differs from that of other members, so that no peer may get its snapshots.
+    pub(crate) fn state_differs(&self) -> bool {
+        self.standing.differs()
     }
 
     /// The log is durable up to `index`.
@@ -279,6 +287,7 @@ impl Applier {
         schedule.reads_state = !is_durable;
 
         let (mut delivery, queue) = ApplyQueue::new(last.index, limits);
+        delivery.standing = Arc::clone(&machine.standing);
         if is_durable {
             delivery.durable = Some(last.index);
         }
@@ -294,6 +303,7 @@ impl Applier {
 
         let has_state = is_durable || last.index > Index::ZERO;
         let mut thread = MachineThread {
+            has_saved_verdict: machine.standing.differs(),
             machine,
             pace: if host.calls_take_time() { Some(BatchPace::new(stalls.patience)) } else { None },
             stalls,

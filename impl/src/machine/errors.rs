@@ -107,6 +107,12 @@ pub enum ProposeError {
          version of Quorate on all nodes"
     )]
     Unreadable,
+    /// Nothing happened. This node's [state differs](crate::Handle::state_differs) from that of other members.
+    #[error(
+        "this node's state differs from that of other members. The command was not applied: ask another \
+         node, and see this node's log"
+    )]
+    StateDiffers,
 }
 
 impl ProposeError {
@@ -135,7 +141,8 @@ impl ProposeError {
             | ProposeError::Withdrawn
             | ProposeError::Unsettled
             | ProposeError::AnswerNotKept
-            | ProposeError::Unreadable => false,
+            | ProposeError::Unreadable
+            | ProposeError::StateDiffers => false,
         }
     }
 
@@ -156,7 +163,9 @@ impl ProposeError {
             | ProposeError::Overloaded
             | ProposeError::Lost
             | ProposeError::TooManyOpen => Some(ProposeError::OutcomeUnknown),
-            ProposeError::Stopped | ProposeError::TooLarge { .. } => Some(ProposeError::Unsettled),
+            ProposeError::Stopped | ProposeError::TooLarge { .. } | ProposeError::StateDiffers => {
+                Some(ProposeError::Unsettled)
+            }
             ProposeError::OutcomeUnknown
             | ProposeError::SessionExpired
             | ProposeError::Withdrawn

@@ -10,7 +10,8 @@ use crate::storage::state::STUB;
 
 /// The newest level of the library's own entries and snapshots that this version knows. Raise it with
 /// each new form, and write that form only once `ClusterLevel::library` has reached the new number.
-const LIBRARY: u32 = 1;
+/// Level 2 has the comparison of the replicas.
+const LIBRARY: u32 = 2;
 
 /// From this level on, no member runs release 5. A typed value may then have the readable form, and a node stops
 /// at a command of which it would lose a part.
@@ -35,10 +36,10 @@ impl ClusterLevel {
         ClusterLevel { library: LIBRARY, machine }
     }
 
-    /// The level to which a program raises its cluster. Only a typed value needs the library's level, so any other
-    /// cluster can still go back to release 5.
-    pub(crate) fn wanted(self, is_typed: bool) -> ClusterLevel {
-        ClusterLevel { library: if is_typed { self.library } else { 0 }, ..self }
+    /// The level to which a program raises its cluster. Only a typed value and a state machine with digests need the
+    /// library's level, so any other cluster logs no entry for it.
+    pub(crate) fn wanted(self, needs_library: bool) -> ClusterLevel {
+        ClusterLevel { library: if needs_library { self.library } else { 0 }, ..self }
     }
 
     /// Whether a member may run release 5.

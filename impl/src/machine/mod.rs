@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 mod batch_pace;
 pub(crate) mod checkpoint;
+pub(crate) mod comparison;
 pub(crate) mod durable;
 pub(crate) mod errors;
 pub(crate) mod export;
@@ -84,6 +85,18 @@ pub trait StateMachine: Send + 'static {
     /// The snapshot is invalid. The node then stops, so that no command is applied to a partial
     /// state.
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()>;
+
+    /// Captures the current state for the comparison of the replicas, as fast as [`snapshot`](Self::snapshot) does.
+    /// The returned function writes the state on another thread, and the node hashes those bytes. The default is
+    /// `None`: the replicas are then not compared. Always return `Some`, or always `None`.
+    ///
+    /// **Equal states must give equal bytes**, on every node with the same [level](crate::Builder::level), whether it
+    /// has restored a snapshot or not. So sort a `HashMap`, and leave out the layout of a database. A node whose bytes
+    /// differ [refuses reads and writes](crate::Handle::state_differs). If your snapshots meet this rule, return
+    /// `Some(self.snapshot())`.
+    fn digest(&self) -> Option<impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static> {
+        None::<fn(&mut dyn Write) -> io::Result<()>>
+    }
 
     /// The machine's store, if its data survives a restart. The node then continues from the store's last
     /// commit, and asks for a snapshot only to found a cluster, for a peer, or for an export. The default is

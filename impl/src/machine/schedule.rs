@@ -89,10 +89,14 @@ impl SnapshotSchedule {
         }
     }
 
+    /// Programs whose state machine cannot write snapshots turn them off.
+    pub(super) fn is_on(&self) -> bool {
+        self.entries_per_snapshot != u64::MAX
+    }
+
     /// Counts the entries up to `last`, which have so many bytes. Returns whether a snapshot is due.
     pub(crate) fn applied(&mut self, last: Index, bytes: u64) -> bool {
-        // Programs whose state machine cannot write snapshots turn them off in this way.
-        if self.entries_per_snapshot == u64::MAX {
+        if !self.is_on() {
             return false;
         }
 

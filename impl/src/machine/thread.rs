@@ -11,10 +11,13 @@ use tracing::{error, warn};
 
 use crate::machine::apply::{Committed, MachineWork};
 use crate::machine::batch_pace::BatchPace;
+use crate::machine::comparison::ComparisonEntry;
+use crate::machine::comparison::standing::StandingEvent;
 use crate::machine::durable::stub;
+use crate::machine::errors::ProposeError;
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::schedule::{BYTES_PER_ENTRY, SnapshotSchedule};
-use crate::machine::sessions::{CommandOutcome, Sessions};
+use crate::machine::sessions::{CommandOutcome, Sessions, command_end, comparison_in};
 use crate::machine::snapshots::Snapshots;
 use crate::machine::{Applied, StateMachine};
 use crate::runtime::host::NodeHost;
@@ -42,6 +45,8 @@ pub(super) struct MachineThread<M: StateMachine, H> {
     /// Whether the machine holds exactly the entries up to `last`, and has not committed them all.
     pub(super) can_commit: bool,
     pub(super) real: RealSnapshot,
+    /// Whether this node's state differed at its latest snapshot.
+    pub(super) has_saved_verdict: bool,
     pub(super) stalls: Arc<Stalls>,
     /// `None` if the machine always gets whole batches.
     pub(super) pace: Option<BatchPace>,
@@ -79,9 +84,20 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     }
 
     /// Applies a batch, and then takes a snapshot or commits if that is due.
-    fn apply_batch(&mut self, batch: Vec<Committed>) -> Result<(), String> {
+    fn apply_batch(&mut self, mut batch: Vec<Committed>) -> Result<(), String> {
         let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
         let bytes = batch.iter().map(logged_bytes).sum();
+
+        // Each mark ends the round of the one before it, so only the last one needs a digest.
+        if let Some(place) = batch.iter().rposition(is_mark) {
+            let mark = batch[place].id;
+            let rest = batch.split_off(place + 1);
+            self.apply_at_pace(std::mem::replace(&mut batch, rest))?;
+            self.begin_digest(mark)?;
+        }
+        if batch.iter().any(|entry| comparison_bytes(entry).is_none()) {
+            self.machine.standing.step(StandingEvent::Changed);
+        }
 
         self.apply_at_pace(batch)?;
         self.save_if_due(last, bytes)
@@ -149,8 +165,12 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     fn answer_clients(&self, batch: Vec<Committed>, outcomes: Vec<CommandOutcome>) {
         let commands = batch.into_iter().filter(|committed| committed.command.is_some());
         let mut unclaimed = Vec::new();
+        let differs = self.machine.standing.differs();
 
-        for (Committed { id, answer, .. }, outcome) in commands.zip(outcomes) {
+        for (Committed { id, answer, command }, mut outcome) in commands.zip(outcomes) {
+            if differs && outcome.is_ok() && command.is_some_and(|it| command_end(&it).is_some()) {
+                outcome = Err(ProposeError::OutcomeUnknown);
+            }
             match answer {
                 Some(answer) => {
                     answer.send(outcome.map(|response| Applied { entry: id, response }))
@@ -165,7 +185,12 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     fn save_if_due(&mut self, last: EntryId, bytes: u64) -> Result<(), String> {
         let is_due = self.schedule.applied(last.index, bytes);
         let is_needed = self.machine.typed_parts().is_some_and(|it| it.needs_snapshot());
-        if is_due || is_needed || self.real == RealSnapshot::Wanted {
+        // A restart must find the state that differs, and its verdict. A replay could give another state.
+        let differs = self.machine.standing.differs();
+        let saves_verdict = differs && !self.has_saved_verdict && self.schedule.is_on();
+        self.has_saved_verdict &= differs;
+
+        if is_due || is_needed || saves_verdict || self.real == RealSnapshot::Wanted {
             self.snapshot()?;
         }
 
@@ -183,6 +208,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
 
     fn restore(&mut self, state: MachineState) -> Result<(), String> {
         let index = state.last.index;
+        self.save_differing_state()?;
         self.can_commit = false;
         self.machine.save_replaced_state(|| self.stalls.progress.advance())?;
 
@@ -242,9 +268,19 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             return Ok(());
         }
 
+        self.has_saved_verdict = self.machine.standing.differs();
         self.schedule.covered(last.index);
         Ok(())
     }
+}
+
+fn comparison_bytes(entry: &Committed) -> Option<&[u8]> {
+    comparison_in(entry.command.as_deref()?)
+}
+
+fn is_mark(entry: &Committed) -> bool {
+    let entry = comparison_bytes(entry).and_then(ComparisonEntry::from_bytes);
+    matches!(entry, Some(ComparisonEntry::Mark(_)))
 }
 
 /// About the bytes that this entry has on the disk.

@@ -33,6 +33,7 @@ pub struct Cluster<M> {
     stamper: Option<Stamper>,
     seed: u64,
     starts: u64,
+    compares: bool,
     /// The first start, on the runtime's clock and on that of the nodes.
     origin: Option<(tokio::time::Instant, Instant)>,
     network: Network,
@@ -62,6 +63,7 @@ impl<M: StateMachine> Cluster<M> {
             stamper: None,
             seed,
             starts: 0,
+            compares: true,
             origin: None,
             network: Network::new(seed),
             disks: ids().map(|id| (id, MemoryDisk::new(configuration.clone()))).collect(),
@@ -84,6 +86,12 @@ impl<M: StateMachine> Cluster<M> {
         stamp: impl Fn() -> Option<[u8; N]> + Send + Sync + 'static,
     ) -> Cluster<M> {
         Cluster { stamper: Some(Stamper::of(stamp)), ..self }
+    }
+
+    /// Every node that starts later runs [without the comparison](Builder::without_comparison) of the replicas.
+    #[must_use]
+    pub fn without_comparison(self) -> Cluster<M> {
+        Cluster { compares: false, ..self }
     }
 
     /// Adds an empty disk for a new node. The node does not run yet, and is not a member until you
@@ -132,6 +140,7 @@ impl<M: StateMachine> Cluster<M> {
         let wire = self.network.attach(id, INBOX);
         let storage = self.disk(id).open();
         let machine = (self.machine)(id);
+        let builder = if self.compares { builder } else { builder.without_comparison() };
 
         let node = match self.pausable_runtime() {
             Some(runtime) => builder

@@ -52,6 +52,9 @@ pub struct Builder {
     pub(super) recent_bytes: Option<usize>,
     pub(super) scrub: ScrubPace,
     pub(super) level: u32,
+    pub(super) compares: bool,
+    /// The data directory, once it is open.
+    pub(super) directory: Option<PathBuf>,
     pub(super) stuck_after: Duration,
     pub(super) preferred: PreferredLeaders,
     pub(crate) stamper: Option<Stamper>,
@@ -89,6 +92,8 @@ impl Builder {
             recent_bytes: None,
             scrub: ScrubPace { bytes_per_second: 4 << 20, period: None },
             level: 0,
+            compares: true,
+            directory: None,
             stuck_after: Duration::from_secs(5),
             preferred: PreferredLeaders::default(),
             stamper: None,
@@ -185,6 +190,13 @@ impl Builder {
     #[must_use]
     pub fn level(self, level: u32) -> Builder {
         Builder { level, ..self }
+    }
+
+    /// Takes this node out of the comparison of the replicas. **It then serves its state even if that differs**
+    /// from the other members' states. Use it on all nodes, and only for a state whose copies are meant to differ.
+    #[must_use]
+    pub fn without_comparison(self) -> Builder {
+        Builder { compares: false, ..self }
     }
 
     /// A typed machine declares its own level.

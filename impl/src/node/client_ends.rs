@@ -7,6 +7,7 @@ use quorate_spec::NodeId;
 use tokio::sync::{mpsc, watch};
 
 use crate::client::abandoned::{self, AbandonedCommands};
+use crate::client::comparing::{self, ComparisonWatch};
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
@@ -42,6 +43,7 @@ pub(super) struct MachineEnds {
     known: ClusterLevel,
     level: watch::Receiver<ClusterLevel>,
     unfinished: watch::Receiver<UnfinishedCommands>,
+    comparison: ComparisonWatch,
     typed: Option<TypedParts>,
     sessions: Arc<SessionPool>,
 }
@@ -52,6 +54,11 @@ impl MachineEnds {
             known,
             level: machine.level(),
             unfinished: machine.unfinished(),
+            comparison: ComparisonWatch {
+                standing: Arc::clone(&machine.standing),
+                offers_digest: machine.offers_digest(),
+                known,
+            },
             typed: machine.typed_parts(),
             sessions: Arc::new(SessionPool::new(
                 machine.limits(),
@@ -76,7 +83,7 @@ impl ClientEnds {
         let forwarder =
             letters.map(|letters| self.start_forwarder(driver, applier, transport, letters));
 
-        let MachineEnds { known, level, unfinished, typed, sessions } = self.shown;
+        let MachineEnds { known, level, unfinished, comparison, typed, sessions } = self.shown;
         let vitals = VitalsWatch {
             owner: driver.observer.vitals(),
             applied: applier.applied.clone(),
@@ -96,6 +103,7 @@ impl ClientEnds {
             known_level: known,
             unfinished,
             abandoned,
+            comparison,
             preferred: self.preferred,
             members: Arc::clone(&driver.removal.members),
             book: transport.address_book(),
@@ -115,6 +123,7 @@ impl ClientEnds {
         abandoned::start(&handle, given_up, driver.limits.forward_patience);
         raise_level::start(&handle);
         typed_first_state::start(&handle);
+        comparing::start(&handle);
         membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
         handle
     }
@@ -132,6 +141,7 @@ impl ClientEnds {
             view: driver.view.subscribe(),
             members: Arc::clone(&driver.removal.members),
             outcomes: Arc::clone(&applier.outcomes),
+            standing: Arc::clone(&self.shown.comparison.standing),
             known: self.shown.known,
         };
         let first = driver.host.unique();

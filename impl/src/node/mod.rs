@@ -27,6 +27,7 @@ use crate::driver::{Drive, Driver};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
 use crate::machine::checkpoint::{StoreOwner, StoreStage};
+use crate::machine::comparison::standing::SharedStanding;
 use crate::machine::level::ClusterLevel;
 use crate::machine::replaced_state::ReplacedState;
 use crate::machine::resume_error::ResumeError;
@@ -161,6 +162,7 @@ impl Builder {
         self.check_machine(&machine, &storage)?;
 
         let disk: Option<&DiskStorage> = (&storage as &dyn Any).downcast_ref();
+        self.directory = disk.map(|disk| disk.path().to_owned());
         self.replaced = disk.and_then(ReplacedState::of);
         self.owner =
             disk.map(|disk| StoreOwner { directory: disk.identity(), stage: StoreStage::Running });
@@ -239,6 +241,7 @@ impl Builder {
     ) -> Result<ResumedMachine<M>, StartError> {
         let mut sessions = Sessions::new(machine, self.limits.sessions)
             .knowing(ClusterLevel::known(self.level))
+            .comparing(SharedStanding::new(self.compares.then_some(self.id), self.directory.take()))
             .owned_by(self.owner)
             .saving_to(self.replaced.take());
         let resumed = resume(&mut sessions, node.log(), storage);

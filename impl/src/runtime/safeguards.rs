@@ -55,6 +55,14 @@ pub(crate) enum Safeguard {
     ChecksNewQuorum,
     /// The default limits of the log yield to a catch-up.
     KeepsLogForCatchUps,
+    /// A digest counts only at the mark for which it was taken.
+    MatchesReportsToMarks,
+    /// Without a majority, a round names a copy only when no further digest comes.
+    AwaitsAllDigests,
+    /// The named copy goes on serving, whoever leads.
+    KeepsNamedCopy,
+    /// A node whose present state was never compared asks for a mark.
+    ComparesAfterRestarts,
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 use quorate_spec::{Duration, NodeId, RoleName};
 
+use crate::telemetry::comparison::ComparisonStatus;
 use crate::telemetry::stored_data::StoredDataMetrics;
 use crate::telemetry::syncs::Syncs;
 use crate::telemetry::traffic::{self, Traffic};
@@ -68,6 +69,8 @@ pub(crate) struct Sample {
     pub(crate) packet_bytes: usize,
     pub(crate) traffic: Traffic,
     pub(crate) certificate_expires: Option<SystemTime>,
+    pub(crate) comparison: ComparisonStatus,
+    pub(crate) state_differs: bool,
 }
 
 const ROLES: [RoleName; 4] =
@@ -165,6 +168,7 @@ impl Metrics {
         all.register("term", "The node's term", ConstGauge::new(signed(sample.vitals.term.0)));
         show_queued_bytes(sample, &mut all);
         show_lease_and_certificate(sample, &mut all);
+        sample.comparison.show(sample.state_differs, &mut all);
         traffic::show(&sample.traffic, &mut all);
 
         all
@@ -322,6 +326,8 @@ mod tests {
             packets: 1,
             packet_bytes: 1000,
             certificate_expires: None,
+            comparison: ComparisonStatus::default(),
+            state_differs: false,
             traffic,
         }
     }

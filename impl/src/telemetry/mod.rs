@@ -1,5 +1,6 @@
 //! What operators see of a running node: metrics, its condition, and its traffic.
 
+pub(crate) mod comparison;
 pub(crate) mod health;
 pub(crate) mod metrics;
 pub(crate) mod observer;

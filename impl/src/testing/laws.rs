@@ -68,6 +68,7 @@ pub fn entry(bytes: &[u8]) -> bool {
             LoggedRequest::Piece(piece) => envelope::piece(piece),
             LoggedRequest::Rise(level) => envelope::rise(level),
             LoggedRequest::FirstState(state) => envelope::first_state(state),
+            LoggedRequest::Comparison(entry) => envelope::comparison(entry),
         };
         assert_eq!(&written[..], bytes);
     }
@@ -138,7 +139,7 @@ mod tests {
             }
             // An entry ends with the byte for its kind. A letter begins with one.
             if bool::arbitrary(g) {
-                bytes.push(u8::arbitrary(g) % 7);
+                bytes.push(u8::arbitrary(g) % 8);
             }
             Bytes(bytes)
         }

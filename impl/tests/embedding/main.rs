@@ -1,6 +1,8 @@
 //! What a program that embeds Quorate relies on: typed writes, the leader's task, shared sessions, and tools that
 //! run its state machine as production does. Most tests run in tokio's paused time.
 
+mod compared_upgrades;
+mod comparison;
 mod default_value;
 mod dropped_data;
 mod leading;

@@ -2,15 +2,23 @@
 
 use std::time::Duration;
 
-use quorate::{Limits, MemberChange, ReplicaError};
+use quorate::{Cluster, Limits, MemberChange, Replica, ReplicaError, TypedMachine};
 use tokio::time::sleep;
 
 use crate::patience::soon;
-use crate::rig::{Outcome, three_sums};
+use crate::rig::{Outcome, Sum, leader, params, replica, three_sums};
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_ends_with_the_write_that_satisfies_it_and_does_not_poll() -> Outcome {
-    let (_cluster, nodes) = three_sums(Limits::default()).await;
+    // The entries of the comparison would run the query too.
+    let machine = |_| TypedMachine::<Sum>::default();
+    let mut cluster =
+        Cluster::new(3, params(Duration::from_secs(10)), 1, machine).without_comparison();
+    cluster.start_all()?;
+    leader(&cluster).await;
+    let nodes: Vec<Replica<Sum>> = cluster.handles().map(replica).collect();
+    sleep(Duration::from_secs(1)).await;
+
     nodes[0].write("a".into()).await?;
     let mut seen = Vec::new();
     let wait = nodes[1].wait_until(|sum| {

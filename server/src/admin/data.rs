@@ -47,10 +47,20 @@ pub(super) async fn snapshot(
     Ok(Json(SnapshotTaken { id: admin.node.id().0, snapshot: last.0 }))
 }
 
-/// Sends a backup of all keys. It contains every write that was acknowledged before the request.
-pub(super) async fn backup(State(admin): State<Arc<Admin>>) -> Result<Body, Refused> {
+/// Sends a backup of all keys. It contains every write that was acknowledged before the request. With the query
+/// `differing`, a node whose state differs sends its own keys.
+pub(super) async fn backup(
+    State(admin): State<Arc<Admin>>,
+    RawQuery(query): RawQuery,
+) -> Result<Body, Refused> {
     let turn = admin.transfer_turn()?;
-    admin.proposals.catch_up(&Caller::server()).await.map_err(Refused::unavailable)?;
+    let wants_own_keys = query.as_deref() == Some("differing");
+    if wants_own_keys && !admin.node.state_differs() {
+        return Err(Refused::conflict("this node's keys do not differ: take an ordinary backup"));
+    }
+    if !wants_own_keys {
+        admin.proposals.catch_up(&Caller::server()).await.map_err(Refused::unavailable)?;
+    }
 
     let data = admin.proposals.store.now();
     let node = &admin.node;

@@ -178,6 +178,8 @@ impl Admin {
             old_copies: numbers(&self.node.old_copies()),
             diverged_leader: self.node.diverged_leader().map(|id| id.0),
             has_lost_snapshot: self.node.has_lost_snapshot(),
+            state_differs: self.node.state_differs(),
+            compared: self.node.comparison().compared.0,
             commit_obstacle: self.node.commit_obstacle().map(|it| it.to_string()),
             lineage: Some(self.lineage.get()),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),

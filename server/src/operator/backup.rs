@@ -31,6 +31,9 @@ pub(crate) struct Backup {
     pub(crate) file: PathBuf,
     #[command(flatten)]
     existing: ExistingFile,
+    /// Saves the keys of a node that refuses its clients, because its keys differ from those of other members
+    #[arg(long)]
+    differing: bool,
     #[command(flatten)]
     target: AdminTarget,
 }
@@ -55,14 +58,15 @@ struct Saved<'a> {
 
 impl Backup {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let Backup { file, existing, target } = self;
+        let Backup { file, existing, differing, target } = self;
         refuse_terminal(&file)?;
 
         let client = AdminClient::new(&target)?;
         let mut draft = BackupDraft::begin(&file, existing)?;
 
+        let path = if differing { "/backup?differing" } else { "/backup" };
         let receive = async {
-            let mut body = client.send(Method::GET, "/backup", Body::empty()).await?.into_body();
+            let mut body = client.send(Method::GET, path, Body::empty()).await?.into_body();
             let stalled = |_| "the node sends no more of the backup: try again";
             while let Some(frame) = timeout(STALL, body.frame()).await.map_err(stalled)? {
                 let bytes = frame?.into_data().unwrap_or_default();

@@ -124,6 +124,9 @@ fn majority_without(leaving: u64, nodes: &[NodeReport], entry: u64) -> Result<Ve
     if fit.len() <= leader.voters.len() / 2 {
         return Err(format!("the others would not be a majority{problems}"));
     }
+    if fit.iter().all(|it| it.state_differs) {
+        return Err("the other voters refuse their clients, because their keys differ".to_owned());
+    }
     Ok(fit.iter().map(|it| it.id).collect())
 }
 

@@ -102,6 +102,8 @@ fn role<'a>(id: u64, node: &'a NodeReport, survey: &Survey) -> &'a str {
         "old copy"
     } else if node.has_lost_snapshot {
         "no snapshot"
+    } else if node.state_differs {
+        "differs"
     } else if node.learners.contains(&id) {
         "learner"
     } else if node.voters.is_empty() {

@@ -76,6 +76,15 @@ impl<'a> Survey<'a> {
                 .push(format!("node {} has lost its snapshot: check its disk. {outlook}", node.id));
         }
 
+        for node in self.nodes.iter().filter(|node| node.state_differs) {
+            lines.push(format!(
+                "node {} has other keys than the members that serve, so it refuses its clients. Its keys may \
+                 be the right ones: save them with `quorate backup --differing FILE` on its machine, and follow \
+                 docs/operate/differing-replicas.md",
+                node.id
+            ));
+        }
+
         for node in &self.nodes {
             if let Some(why) = &node.commit_obstacle {
                 lines.push(format!("node {} leads and cannot commit, because {why}", node.id));

@@ -62,6 +62,7 @@ const LOOK: Duration = Duration::from_millis(100);
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
 pub(crate) const OLD_COPY: &str =
     "this node runs on an old copy of its directory, and cannot serve. Connect to another member";
+pub(super) const STATE_DIFFERS: &str = "this node's keys differ from those of other members, so it cannot serve. Connect to another member";
 pub(crate) const LOST_SNAPSHOT: &str =
     "this node has lost its snapshot, and waits for another member to send one";
 
@@ -102,15 +103,24 @@ impl Proposals {
         if self.is_old_copy() {
             return Err(Unanswered::Refused(OLD_COPY));
         }
+        if self.node.state_differs() {
+            return Err(Unanswered::Refused(STATE_DIFFERS));
+        }
         Ok(())
     }
 
     /// Names the true cause, if the cluster only seems to be out of reach.
     pub(super) fn explain(&self, error: Unanswered) -> Unanswered {
+        let cause = if self.node.state_differs() {
+            STATE_DIFFERS
+        } else if self.node.has_lost_snapshot() {
+            LOST_SNAPSHOT
+        } else {
+            NO_LEADER
+        };
         match error {
-            _ if !self.node.has_lost_snapshot() => error,
-            Unanswered::Refused(NO_LEADER) => Unanswered::Refused(LOST_SNAPSHOT),
-            Unanswered::Unknown(NO_LEADER) => Unanswered::Unknown(LOST_SNAPSHOT),
+            Unanswered::Refused(NO_LEADER) => Unanswered::Refused(cause),
+            Unanswered::Unknown(NO_LEADER) => Unanswered::Unknown(cause),
             _ => error,
         }
     }

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::caller::{Caller, CallerKind, NO_LEADER, NO_ROOM, NOT_UPGRADED, Unanswered};
 use super::gathering::SHARED_BYTES;
-use super::proposals::{LONGEST, PAUSE, Proposals, aside};
+use super::proposals::{LONGEST, PAUSE, Proposals, STATE_DIFFERS, aside};
 use crate::resp::LONGEST_REPLY;
 use crate::store::effects::DEFERRED;
 use crate::store::entry::{self, ClientBatch, CommandBatch};
@@ -43,6 +43,10 @@ impl Proposals {
             Some(caller) => Box::pin(self.log_batch(&batch, &caller)).await?,
             None => self.log_batch(&batch, caller).await?,
         };
+        // The verdict may have come while the entry was under way.
+        if self.node.state_differs() {
+            return Err(Unanswered::Unknown(STATE_DIFFERS));
+        }
         if expects_replies && replies.is_empty() {
             return Err(Unanswered::ReplyLost);
         }

@@ -6,6 +6,7 @@ mod burst;
 pub(crate) mod cost;
 mod data;
 pub(crate) mod decimal;
+mod digest;
 pub(crate) mod effects;
 pub(crate) mod entry;
 pub(crate) mod excerpt;
@@ -268,6 +269,11 @@ impl StateMachine for Store {
     fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
         let data = self.now();
         move |out| snapshot::write(&data, out)
+    }
+
+    fn digest(&self) -> Option<impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static> {
+        let data = self.now();
+        Some(move |out: &mut dyn Write| digest::write(&data, out))
     }
 
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {

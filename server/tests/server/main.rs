@@ -10,6 +10,7 @@ mod connections;
 mod damage;
 mod data_flag;
 mod differential;
+mod differing;
 mod every_command;
 mod exposure;
 mod failover;

@@ -2,7 +2,7 @@
 //! TCP over loopback.
 //!
 //! ```text
-//! cargo run --release -p quorate-bench --bin bench -- [FOLDER] [--seconds N] [--scrub|--typed|--groups] [--json]
+//! cargo run --release -p quorate-bench --bin bench -- [FOLDER] [--seconds N] [--scrub|--typed|--groups|--comparison] [--json]
 //! ```
 //!
 //! The benchmark measures commands of 256 bytes, reads under the lease, and reads confirmed by a
@@ -16,6 +16,7 @@
 //! and removes that folder. Exit code 0 means success; 1 means that the disk, the network or a node
 //! failed.
 
+mod comparison;
 mod groups;
 mod load;
 mod report;
@@ -60,6 +61,9 @@ struct Arguments {
     /// Measures only what a further group costs in one process.
     #[arg(long, group = "only")]
     groups: bool,
+    /// Measures only what the comparison of the replicas costs, in 20 turns of ten times that length.
+    #[arg(long, group = "only")]
+    comparison: bool,
     /// Prints the results as JSON.
     #[arg(long)]
     json: bool,
@@ -67,12 +71,15 @@ struct Arguments {
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
-    let Arguments { folder, seconds, scrub, typed, groups, json } = Arguments::parse();
+    let Arguments { folder, seconds, scrub, typed, groups, comparison, json } = Arguments::parse();
     let span = Duration::from_secs(seconds.max(1));
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(folder)?;
 
     if scrub {
         return scrub::print_cost(folder.path(), span / 2, json).await;
+    }
+    if comparison {
+        return comparison::print_cost(folder.path(), span, json).await;
     }
     if groups {
         return groups::print_cost(folder.path(), json).await;

@@ -25,6 +25,8 @@ pub(crate) enum LoggedRequest<'a> {
     Rise(ClusterLevel),
     /// Begin with this typed value, unless the state machine has begun.
     FirstState(&'a [u8]),
+    /// Take a step of the comparison of the replicas.
+    Comparison(&'a [u8]),
 }
 
 const PLAIN: u8 = 0;
@@ -34,6 +36,7 @@ const CLOSE: u8 = 3;
 const PIECE: u8 = 4;
 const LAST_PIECE: u8 = 5;
 const RISE: u8 = 6;
+const COMPARISON: u8 = 7;
 
 /// Ends a first state. Its last byte is the kind [`OPEN`], so earlier releases take the entry for a malformed one, and
 /// skip it. It therefore needs no level, which a transport without letters could not raise.
@@ -90,6 +93,16 @@ pub(crate) fn first_state(state: &[u8]) -> Payload {
     [state, FIRST_STATE].concat().into()
 }
 
+/// Encodes an entry of the comparison. It needs the library's level 2.
+pub(crate) fn comparison(entry: &[u8]) -> Payload {
+    with_trailer(entry.to_vec(), &[], COMPARISON)
+}
+
+/// The bytes that [`comparison`] has encoded. `None` for any other entry.
+pub(crate) fn comparison_in(entry: &[u8]) -> Option<&[u8]> {
+    entry.strip_suffix(&[COMPARISON])
+}
+
 /// The place in an entry at which a command ends. `None` if no command ends in this entry.
 pub(crate) fn command_end(entry: &[u8]) -> Option<usize> {
     // The last piece of a long entry ends like that entry, before its own trailer.
@@ -120,6 +133,7 @@ pub(crate) fn command_length(bytes: &[u8]) -> usize {
         Some(LoggedRequest::Piece(piece)) => piece.bytes.len(),
         Some(LoggedRequest::FirstState(state)) => state.len(),
         Some(LoggedRequest::Open | LoggedRequest::Close(_) | LoggedRequest::Rise(_)) => 0,
+        Some(LoggedRequest::Comparison(_)) => 0,
         None => bytes.len(),
     }
 }
@@ -131,7 +145,7 @@ pub(crate) fn is_known(entry: &[u8]) -> bool {
         Some(LoggedRequest::Piece(piece)) if piece.is_last => piece.bytes,
         _ => entry,
     };
-    long.last().is_none_or(|kind| *kind <= RISE)
+    long.last().is_none_or(|kind| *kind <= COMPARISON)
 }
 
 /// Decodes an entry. Returns `None` if the entry is malformed or of an unknown kind.
@@ -158,6 +172,7 @@ pub(crate) fn read(bytes: &[u8]) -> Option<LoggedRequest<'_>> {
             Some(LoggedRequest::Piece(Piece { first, offset, is_last, bytes }))
         }
         RISE => Some(LoggedRequest::Rise(ClusterLevel::from_number(only_number(rest)?))),
+        COMPARISON => Some(LoggedRequest::Comparison(rest)),
         _ => None,
     }
 }

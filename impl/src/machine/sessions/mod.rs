@@ -23,13 +23,15 @@ use tracing::info;
 
 use self::envelope::{LoggedRequest, read};
 pub(crate) use self::envelope::{
-    close, command_end, command_length, first_state, into_named, is_known, named, open, piece,
-    plain, rise,
+    close, command_end, command_length, comparison, comparison_in, first_state, into_named,
+    is_known, named, open, piece, plain, rise,
 };
 use self::long_answers::LongAnswers;
 use self::pieces::{Pieces, UnfinishedCommands};
 use self::table::{Admission, SessionTable};
 use crate::machine::checkpoint::StoreOwner;
+use crate::machine::comparison::standing::{SharedStanding, StandingEvent};
+use crate::machine::comparison::{Comparison, ComparisonEntry};
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::replaced_state::ReplacedState;
@@ -93,6 +95,7 @@ pub(crate) struct Sessions<M> {
     /// The owner that a durable machine's checkpoints name. `None` with a storage of your own.
     pub(super) owner: Option<StoreOwner>,
     pub(super) replaced: Option<ReplacedState>,
+    pub(crate) standing: Arc<SharedStanding>,
     pub(super) machine: M,
 }
 
@@ -119,6 +122,7 @@ impl<M: StateMachine> Sessions<M> {
             unfinished: watch::Sender::default(),
             owner: None,
             replaced: None,
+            standing: Arc::default(),
             machine,
         }
     }
@@ -137,14 +141,20 @@ impl<M: StateMachine> Sessions<M> {
         Sessions { replaced, ..self }
     }
 
+    /// Without this call, the node follows the comparison of the replicas, and takes no part in it.
+    pub(crate) fn comparing(self, standing: SharedStanding) -> Sessions<M> {
+        Sessions { standing: Arc::new(standing), ..self }
+    }
+
     pub(crate) fn into_machine(self) -> M {
         self.machine
     }
 
-    /// Drops all sessions and incomplete commands. Their clients belong to another cluster.
+    /// Drops all sessions, incomplete commands and verdicts. They belong to another cluster.
     pub(super) fn forget_sessions(&mut self, limits: SessionLimits) {
         self.table = SessionTable::new(limits);
         self.pieces = Pieces::default();
+        self.standing.step(StandingEvent::Restored(Comparison::default()));
     }
 
     /// The limits that are in force: the configured ones, or the snapshot's.
@@ -159,6 +169,11 @@ impl<M: StateMachine> Sessions<M> {
     /// Follows the level of the applied entries.
     pub(crate) fn level(&self) -> watch::Receiver<ClusterLevel> {
         self.level.subscribe()
+    }
+
+    /// Whether the cluster has the newest level that this program knows.
+    pub(super) fn is_at_known_level(&self) -> bool {
+        *self.level.borrow() == self.known
     }
 
     /// Follows the long commands that lack pieces.
@@ -230,6 +245,12 @@ impl<M: StateMachine> Sessions<M> {
                 Some(LoggedRequest::FirstState(state)) => {
                     self.flush(&mut fresh, &mut outcomes)?;
                     self.adopt_first_state(id.index, state)?;
+                }
+                Some(LoggedRequest::Comparison(bytes)) => {
+                    match ComparisonEntry::from_bytes(bytes) {
+                        Some(entry) => self.standing.step(StandingEvent::Applied(id.index, entry)),
+                        None => outcomes[place] = Err(ProposeError::Unreadable),
+                    }
                 }
                 Some(LoggedRequest::Piece(piece)) => match self.pieces.add(id.index, piece) {
                     Ok(None) => {}
@@ -313,7 +334,7 @@ impl<M: StateMachine> Sessions<M> {
         for ((place, name), (command, response)) in fresh.places.drain(..).zip(answered) {
             if let Some(name) = name {
                 self.table.answered(name, &response);
-                if response.len() > self.table.limits().answer_bytes {
+                if response.len() > self.table.limits().answer_bytes && !self.standing.differs() {
                     self.long_answers.offer(name, command.id, &response);
                 }
             }
@@ -339,11 +360,13 @@ impl<M: StateMachine> Sessions<M> {
     /// Captures everything but the state machine.
     pub(super) fn capture(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + use<M> {
         let level = *self.level.borrow();
+        let comparison = self.standing.now().comparison;
         let table = self.table.clone();
         let pieces = self.pieces.clone();
 
         move |out: &mut dyn Write| {
             level.write(out)?;
+            comparison.write(out)?;
             table.write(out)?;
             pieces.write(out)
         }
@@ -357,8 +380,10 @@ impl<M: StateMachine> Sessions<M> {
 
     /// Reads what [`Self::capture`] has written.
     pub(super) fn restore_own(&mut self, state: &mut dyn Read) -> io::Result<()> {
-        let (level, mut state) = ClusterLevel::read(state)?;
+        let (level, state) = ClusterLevel::read(state)?;
         self.raise(level).map_err(io::Error::other)?;
+        let (comparison, mut state) = Comparison::read(state)?;
+        self.standing.step(StandingEvent::Restored(comparison));
 
         self.table = SessionTable::read(self.table.limits(), &mut state)?;
         self.pieces = Pieces::read(&mut state)?;

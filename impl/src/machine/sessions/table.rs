@@ -330,7 +330,7 @@ pub(crate) fn number(from: &mut dyn Read) -> io::Result<u64> {
     Ok(u64::from_le_bytes(bytes))
 }
 
-pub(super) fn bytes(from: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
+pub(crate) fn bytes(from: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     // Memory grows only with the bytes that are really there, even if `length` is wrong.
     from.take(length).read_to_end(&mut bytes)?;

@@ -146,7 +146,10 @@ impl Dumb {
     fn apply(&mut self, id: EntryId, bytes: &[u8]) -> CommandOutcome {
         match read(bytes).expect("the test wrote the entry") {
             LoggedRequest::Plain(command) => Ok(self.execute(command)),
-            LoggedRequest::Piece(_) | LoggedRequest::Rise(_) | LoggedRequest::FirstState(_) => {
+            LoggedRequest::Piece(_)
+            | LoggedRequest::Rise(_)
+            | LoggedRequest::FirstState(_)
+            | LoggedRequest::Comparison(_) => {
                 unreachable!("the scripts have short commands")
             }
             LoggedRequest::Open => {

@@ -7,14 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::cbor::DecodeProgress;
+use super::digest::digest_of;
 use super::fingerprint::Fingerprint;
 use super::restore::restore_state;
 use super::{SharedValue, State, encoding};
+use crate::machine::comparison::Digest;
 use crate::machine::level::ClusterLevel;
 use crate::runtime::host::off_runtime;
 
 /// Writes a captured state.
 pub(crate) type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// Hashes a captured value.
+pub(crate) type ValueDigest = Box<dyn FnOnce() -> Result<Digest, String> + Send>;
 
 /// The level and the shared value of a typed machine.
 #[derive(Clone)]
@@ -82,6 +87,11 @@ impl TypedParts {
         self.value.snapshot_for_members()
     }
 
+    /// Captures the value for the comparison of the replicas.
+    pub(crate) fn digest(&self) -> ValueDigest {
+        self.value.digest()
+    }
+
     /// Is true while the node's last snapshot has failed.
     pub(crate) fn failure_flag(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.value.flags().snapshot_has_failed)
@@ -100,6 +110,7 @@ pub(super) trait AnyValue: Any + Send + Sync {
     fn encode_default(&self) -> Result<Vec<u8>, String>;
     fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String>;
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter;
+    fn digest(&self) -> ValueDigest;
     fn fingerprint(&self) -> Option<Fingerprint>;
 }
 
@@ -134,6 +145,11 @@ impl<S: State> AnyValue for SharedValue<S> {
             self.flags.snapshot_has_failed.store(bytes.is_err(), Ordering::Release);
             out.write_all(&bytes.map_err(io::Error::other)?)
         })
+    }
+
+    fn digest(&self) -> ValueDigest {
+        let state = self.value.blocking_read(|value| Box::new(value.state.clone()));
+        Box::new(move || digest_of(&*state))
     }
 
     fn fingerprint(&self) -> Option<Fingerprint> {

@@ -58,7 +58,11 @@ fn chunks_rot_under_load(seed: u64) -> Journal {
         for id in world.plan.ids() {
             // Only the scrub could find what rots while a snapshot is on its way to the disk.
             let before = base(world, id);
-            while base(world, id) == before {
+            let is_snapshot_due = || {
+                let applied = world.handle(id).map(|(node, _)| node.vitals().now().applied.0);
+                applied >= Some(base(world, id).0 + world.plan.limits().entries_per_snapshot)
+            };
+            while base(world, id) == before || is_snapshot_due() {
                 sleep(Duration::from_millis(1)).await;
             }
             disk(world, id).files().harm(is_chunk, seed.is_multiple_of(2));

@@ -83,6 +83,11 @@ impl StateMachine for SimMachine {
         }
     }
 
+    fn digest(&self) -> Option<impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static> {
+        // The tape of a node that has crashed lacks commands.
+        self.world.is_live(self.id, self.life).then(|| self.snapshot())
+    }
+
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         let mut text = String::new();
         state.read_to_string(&mut text)?;

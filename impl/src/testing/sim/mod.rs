@@ -16,6 +16,7 @@
 //!   nodes.
 //! * Every message is compared with its sender's disk when it leaves.
 //! * Clients check that no read misses a write that was acknowledged before.
+//! * The nodes compare their states, and must accuse none. After random faults, they must compare the last write.
 //! * At the end, all members must have caught up, and their state machines must be equal.
 //! * In the runs of `operations.rs`, nodes found the cluster and learn each other's addresses, members
 //!   change and move, and removed nodes must say so.
@@ -40,6 +41,7 @@ mod boundary;
 mod claims;
 mod clients;
 mod clock;
+mod comparison;
 mod connections;
 #[cfg(all(test, feature = "optimised"))]
 mod delays;
@@ -111,6 +113,9 @@ fn run_scene(
             () = scene(&world) => {}
         }
         let mut state = world.lock();
+        if state.journal.counts.of(comparison::ACCUSED) > 0 {
+            state.wrong("the comparison of the replicas has accused a node".to_owned());
+        }
         // The handles keep references to the world, which would leak.
         state.servers.values_mut().for_each(|server| server.handle = None);
         std::mem::take(&mut state.journal)
@@ -138,5 +143,6 @@ async fn happen(world: &Arc<SimWorld>, workload: &impl Workload) {
     }
     clients::settle(world).await;
     clients::compare(world);
+    comparison::finish(world).await;
     operations::check_removals(world).await;
 }

@@ -12,6 +12,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
 use super::boundary::Boundary;
+use super::comparison;
 use super::dice::Dice;
 use super::machine::{SimMachine, Tape};
 use super::network::{SimInboxes, SimMessage};
@@ -85,6 +86,7 @@ async fn watch(world: &SimWorld, started: StartedNode) -> RunningNode {
     tokio::select! {
         biased;
         () = down.notified() => {}
+        () = comparison::watch(world, handle, life) => {}
         reason = handle.stopped() => match handle.verify_error() {
             Some(error) => world.require(false, || format!("{id}: {}", error.step())),
             None => world.stopped(id, life, &reason),

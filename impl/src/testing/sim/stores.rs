@@ -77,6 +77,10 @@ impl StateMachine for StoredMachine {
         move |out| if fails { Err(io::Error::other("the snapshot is to fail")) } else { write(out) }
     }
 
+    fn digest(&self) -> Option<impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static> {
+        self.inner.digest()
+    }
+
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         self.inner.restore(state)
     }

@@ -109,6 +109,7 @@ fn eventful(counts: &EventCounts) {
         ("leaderships handed over", 5),
         ("campaigns asked for", 3),
         ("entries truncated", 12),
+        ("states compared", 200),
         ("snapshots taken", 800),
         ("snapshots installed", 80),
         ("writes acknowledged", 4_000),

@@ -152,7 +152,8 @@ fn code(error: &ProposeError) -> (u8, [u64; 2]) {
         ProposeError::HandingOver => (4, [0, 0]),
         ProposeError::Overloaded => (5, [0, 0]),
         ProposeError::TooLarge { length, limit } => (6, [*length as u64, *limit as u64]),
-        ProposeError::Stopped => (7, [0, 0]),
+        // A node refuses only its own clients because its state differs.
+        ProposeError::Stopped | ProposeError::StateDiffers => (7, [0, 0]),
         ProposeError::Lost => (8, [0, 0]),
         ProposeError::OutcomeUnknown => (9, [0, 0]),
         ProposeError::SessionExpired => (10, [0, 0]),

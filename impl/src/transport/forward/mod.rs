@@ -4,7 +4,7 @@
 //! before the answer comes, the client gets [`OutcomeUnknown`](ProposeError::OutcomeUnknown) at
 //! once. Only a [`Session`](crate::Session) can send the command again safely.
 //!
-//! If the leader's state machine is slow, the leader names the command's entry. The follower then answers
+//! If the leader's state machine is slow or differs, the leader names the command's entry. The follower then answers
 //! from its own state machine.
 
 pub(crate) mod letter;
@@ -25,6 +25,7 @@ use tracing::warn;
 use self::letter::Letter;
 use self::questions::{AskError, Question, Questions};
 use crate::machine::Applied;
+use crate::machine::comparison::standing::SharedStanding;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::outcomes::RecentOutcomes;
@@ -55,6 +56,7 @@ pub(crate) struct Forwarder {
     /// Takes the added messages of the protocol.
     added: Arc<OnceLock<AddedSink>>,
     outcomes: Arc<RecentOutcomes>,
+    standing: Arc<SharedStanding>,
     /// Shows who leads.
     view: watch::Receiver<ReadView>,
     members: Arc<Members>,
@@ -158,6 +160,7 @@ pub(crate) struct OwnNode {
     pub(crate) view: watch::Receiver<ReadView>,
     pub(crate) members: Arc<Members>,
     pub(crate) outcomes: Arc<RecentOutcomes>,
+    pub(crate) standing: Arc<SharedStanding>,
     pub(crate) known: ClusterLevel,
 }
 
@@ -174,7 +177,7 @@ impl Forwarder {
         limits: &Limits,
         first: u64,
     ) -> Forwarder {
-        let OwnNode { proposer, view, members, outcomes, known } = node;
+        let OwnNode { proposer, view, members, outcomes, standing, known } = node;
         let shared = ForwardedProposals {
             next: AtomicU64::new(first),
             room: Semaphore::new(limits.forwarded_proposals),
@@ -187,6 +190,7 @@ impl Forwarder {
             questions: Arc::new(Questions::new(first)),
             errands: Arc::new(Questions::new(first)),
             outcomes,
+            standing,
             added: Arc::default(),
             view,
             members,
@@ -408,8 +412,15 @@ impl Forwarder {
 
         let forwarder = self.clone();
         tokio::spawn(async move {
-            let outcome = forwarder.propose_for(from, ticket, entry).await;
-            forwarder.answer(from, ticket, outcome);
+            let logged = Arc::default();
+            let outcome = forwarder.propose_for(from, ticket, entry, &logged).await;
+
+            let is_withheld =
+                outcome == Err(ProposeError::OutcomeUnknown) && forwarder.standing.differs();
+            let is_named = is_withheld && forwarder.name_entry(from, ticket, &logged);
+            if !is_named {
+                forwarder.answer(from, ticket, outcome);
+            }
             drop(place);
         });
     }
@@ -420,22 +431,27 @@ impl Forwarder {
         from: NodeId,
         ticket: u64,
         entry: Payload,
+        logged: &Arc<OnceLock<EntryId>>,
     ) -> Result<Applied, ProposeError> {
         let _in_flight = self.proposer.writes.begin()?;
-        let logged = Arc::new(OnceLock::new());
         let mut outcome =
-            std::pin::pin!(self.proposer.propose_and_tell(entry, Some(Arc::clone(&logged))));
+            std::pin::pin!(self.proposer.propose_and_tell(entry, Some(Arc::clone(logged))));
 
         loop {
             if let Ok(outcome) = tokio::time::timeout(SLOW, &mut outcome).await {
                 return outcome;
             }
 
-            let Some(&entry) = logged.get() else { continue };
-            if self.transport.send_letter(from, Letter::Logged { ticket, entry }.to_bytes()) {
+            if self.name_entry(from, ticket, logged) {
                 return outcome.await;
             }
         }
+    }
+
+    /// Returns whether the command has an entry, and the letter was sent.
+    fn name_entry(&self, to: NodeId, ticket: u64, logged: &OnceLock<EntryId>) -> bool {
+        let Some(&entry) = logged.get() else { return false };
+        self.transport.send_letter(to, Letter::Logged { ticket, entry }.to_bytes())
     }
 
     fn answer(&self, to: NodeId, ticket: u64, outcome: Result<Applied, ProposeError>) {

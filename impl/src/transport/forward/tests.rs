@@ -75,7 +75,8 @@ fn desk() -> Desk {
     members.set([LEADER, LIAR].into());
     let (view_in, view) = watch::channel(view(1, Some(LEADER)));
     let known = ClusterLevel::default();
-    let node = OwnNode { proposer, view, members, outcomes: Arc::default(), known };
+    let (outcomes, standing) = Default::default();
+    let node = OwnNode { proposer, view, members, outcomes, standing, known };
     let forwarder = Forwarder::start(transport, inbox, node, &limits, 7);
     Desk { forwarder, posted, letters, view: view_in, proposals, connection }
 }

@@ -257,8 +257,13 @@ impl Cluster {
 
     /// A line of a log that accuses a node. No fault copies a directory or reuses an id, so it is false.
     pub(crate) fn accusation(&self) -> Result<Option<String>, Failure> {
-        const WORDS: [&str; 4] =
-            ["old copy", "two processes", "another data directory", "keeps its log"];
+        const WORDS: [&str; 5] = [
+            "old copy",
+            "two processes",
+            "another data directory",
+            "keeps its log",
+            "state differs",
+        ];
         for node in 1..=self.size() {
             let log = std::fs::read_to_string(self.log(node))?;
             if let Some(line) = log.lines().find(|line| WORDS.iter().any(|it| line.contains(it))) {

@@ -189,7 +189,32 @@ impl Campaign<'_> {
             let plan = schedule.next();
             self.observe(Some(plan.fault), |campaign| campaign.suffer(plan))?;
         }
-        Ok(())
+        self.await_comparison()
+    }
+
+    /// Each node must compare a state that has lived through all faults. Nodes beside another release need not.
+    fn await_comparison(&mut self) -> Result<(), Halt> {
+        let since = Instant::now();
+        let applied = self.cluster.report(1)?["applied"].as_u64();
+
+        for node in 1..=self.cluster.size() {
+            while !self.cluster.is_mixed()
+                && self.cluster.report(node)?["compared"].as_u64() < applied
+            {
+                if since.elapsed() > PATIENCE {
+                    return Err(Halt::Anomaly(format!("node {node} does not compare its state")));
+                }
+                self.watch(Duration::from_millis(200))?;
+            }
+        }
+        self.check_accusations()
+    }
+
+    fn check_accusations(&self) -> Result<(), Halt> {
+        match self.cluster.accusation()? {
+            Some(line) => Err(Halt::Anomaly(format!("a healthy node was accused:\n{line}"))),
+            None => Ok(()),
+        }
     }
 
     /// Has a fault happen, and says how long the recovery took.
@@ -202,9 +227,7 @@ impl Campaign<'_> {
             _ => self.hit(plan, &victims)?,
         }
         let recovery = self.recover(&format!("after {}", name(fault)), fault.patience());
-        if let Some(line) = self.cluster.accusation()? {
-            return Err(Halt::Anomaly(format!("a healthy node was accused:\n{line}")));
-        }
+        self.check_accusations()?;
         self.cluster.network.dismiss_strangers()?;
         self.present = None;
         recovery

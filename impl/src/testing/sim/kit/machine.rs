@@ -121,6 +121,11 @@ impl<M: StateMachine> StateMachine for Recorded<M> {
         }
     }
 
+    /// The history judges the user's own state, and can say more about a difference.
+    fn digest(&self) -> Option<impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static> {
+        self.tape.digest()
+    }
+
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         self.restore_own_state(state)?;
         let mut user = lock(&self.user);

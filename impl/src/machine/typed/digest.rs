@@ -1,0 +1,362 @@
+//! Hashes a typed value for the comparison of the replicas. Equal values must never get different digests.
+//!
+//! serde shows a `Vec` and a `HashSet` alike, and a `Serialize` may collect a hash set into a `Vec` or a text. So the
+//! digest's content ignores the order of all elements and of all bytes in a text. Its order counts only a `Vec`, a
+//! `VecDeque`, a tuple or a `String` that the value itself *holds*. What a `Serialize` builds for the occasion lies on
+//! the stack, or inside a collection that is not one of the standard library.
+
+use std::hint::black_box;
+use std::ptr;
+
+use serde::Serialize;
+
+use super::cbor::DEEPEST;
+use super::cbor::items::{BYTES, LIST, MAP, TEXT, mix, scalar_digest};
+use super::cbor::writer::{Collection, TokenSink, ValuePlace, emit};
+use super::fingerprint::unordered_digest;
+use crate::machine::comparison::Digest;
+use crate::runtime::background::{BYTES_PER_PAUSE, pause};
+
+/// serde passes through these without a token.
+const POINTERS: [&str; 3] = ["&", "alloc::boxed::Box<", "alloc::sync::Arc<"];
+const SEQUENCES: [&str; 2] = ["alloc::vec::Vec<", "alloc::collections::vec_deque::"];
+const COLLECTIONS: [&str; 3] = ["alloc::vec::Vec<", "alloc::collections::", "std::collections::"];
+const STRING: [&str; 1] = ["alloc::string::String"];
+
+/// A scalar takes about as long as so many bytes of a text.
+const BYTES_PER_SCALAR: usize = 32;
+
+/// The value must not lie on the stack.
+pub(super) fn digest_of(value: &impl Serialize) -> Result<Digest, String> {
+    let marker = 0_u8;
+    let mut hasher = ValueHasher { outer_frame: address(&marker), ..ValueHasher::default() };
+    walk(value, &mut hasher)?;
+    Ok(hasher.digest)
+}
+
+/// Has a frame of its own, so that all frames of `serialize` lie on one side of its caller's.
+#[inline(never)]
+fn walk(value: &impl Serialize, hasher: &mut ValueHasher) -> Result<(), String> {
+    emit(value, hasher, DEEPEST)
+}
+
+#[inline(never)]
+fn is_on_stack(place: usize, outer_frame: usize) -> bool {
+    let marker = 0_u8;
+    let inner_frame = address(&marker);
+    (inner_frame.min(outer_frame)..=inner_frame.max(outer_frame)).contains(&place)
+}
+
+fn address(local: &u8) -> usize {
+    ptr::from_ref(black_box(local)).addr()
+}
+
+#[derive(Default)]
+struct ValueHasher {
+    digest: Digest,
+    open: Vec<OpenPart>,
+    /// The value whose first token comes next.
+    next: Option<Origin>,
+    outer_frame: usize,
+    bytes_since_pause: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Origin {
+    is_held: bool,
+    type_name: &'static str,
+}
+
+impl Origin {
+    /// Whether the value holds this part as one of these types.
+    fn is_held_as(self, types: &[&str]) -> bool {
+        let mut name = self.type_name;
+        while let Some(inner) = POINTERS.iter().find_map(|pointer| name.strip_prefix(pointer)) {
+            name = inner;
+        }
+        self.is_held && types.iter().any(|it| name.starts_with(it))
+    }
+}
+
+/// Which parts of a collection the value holds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HeldParts {
+    All,
+    OutsideTheStack,
+    None,
+}
+
+#[derive(Clone, Copy, Default)]
+struct PartHashes {
+    content: u64,
+    order: u64,
+}
+
+struct OpenPart {
+    hashes: PartHashes,
+    is_held: bool,
+    held_parts: HeldParts,
+    is_map: bool,
+    has_order: bool,
+    elements: u64,
+    /// The key whose value comes next.
+    key: Option<PartHashes>,
+}
+
+impl ValueHasher {
+    /// The content of a tuple variant or a struct variant is no value of its own, and shares its enum's origin.
+    fn take_origin(&mut self) -> Origin {
+        let is_held = self.open.last().is_some_and(|outer| outer.is_held);
+        self.next.take().unwrap_or(Origin { is_held, type_name: "" })
+    }
+
+    /// Adds a complete part to the collection that contains it.
+    fn add(&mut self, part: PartHashes, is_held: bool) {
+        let Some(outer) = self.open.last_mut() else {
+            self.digest.content = part.content;
+            self.digest.order = part.order;
+            return;
+        };
+        if outer.is_map && outer.key.is_none() {
+            outer.key = Some(part);
+            return;
+        }
+
+        let mut key = outer.key.take().unwrap_or_default();
+        outer.elements += 1;
+        if outer.has_order && is_held {
+            key.order = outer.elements;
+            self.digest.ordered_parts = self.digest.ordered_parts.wrapping_add(part.content);
+        }
+        outer.hashes.content = outer.hashes.content.wrapping_add(mix(key.content, part.content));
+        outer.hashes.order = outer.hashes.order.wrapping_add(mix(key.order, part.order));
+    }
+}
+
+impl TokenSink for ValueHasher {
+    fn value(&mut self, ValuePlace { type_name, address }: ValuePlace) {
+        let held_parts = match self.next {
+            // An `Option` or a newtype has no token of its own.
+            Some(Origin { is_held: true, .. }) => HeldParts::OutsideTheStack,
+            Some(_) => HeldParts::None,
+            None => self.open.last().map_or(HeldParts::All, |outer| outer.held_parts),
+        };
+        let is_held = match held_parts {
+            HeldParts::All => true,
+            HeldParts::OutsideTheStack => !is_on_stack(address, self.outer_frame),
+            HeldParts::None => false,
+        };
+        self.next = Some(Origin { is_held, type_name });
+    }
+
+    fn scalar(&mut self, head: &[u8], body: &[u8]) {
+        let origin = self.take_origin();
+        let content = match head[0] >> 5 {
+            TEXT | BYTES => unordered_digest(body),
+            _ if is_nan(head) => 0,
+            _ => scalar_digest(head, body),
+        };
+
+        let mut order = content;
+        if !body.is_empty() && origin.is_held_as(&STRING) {
+            order = scalar_digest(head, body);
+            self.digest.ordered_parts = self.digest.ordered_parts.wrapping_add(!content);
+        }
+        self.add(PartHashes { content, order }, origin.is_held);
+
+        self.bytes_since_pause += BYTES_PER_SCALAR + body.len();
+        if self.bytes_since_pause >= BYTES_PER_PAUSE {
+            self.bytes_since_pause = 0;
+            pause();
+        }
+    }
+
+    fn open(&mut self, Collection { is_map, has_fields, .. }: Collection) {
+        let origin = self.take_origin();
+        let held_parts = if has_fields && origin.is_held {
+            HeldParts::OutsideTheStack
+        } else if origin.is_held_as(&COLLECTIONS) {
+            HeldParts::All
+        } else {
+            HeldParts::None
+        };
+
+        self.open.push(OpenPart {
+            hashes: PartHashes::default(),
+            is_held: origin.is_held,
+            held_parts,
+            is_map,
+            has_order: !is_map && (has_fields || origin.is_held_as(&SEQUENCES)),
+            elements: 0,
+            key: None,
+        });
+    }
+
+    fn close(&mut self) {
+        if let Some(OpenPart { hashes, is_held, is_map, .. }) = self.open.pop() {
+            let major = u64::from(if is_map { MAP } else { LIST });
+            let content = mix(major, hashes.content);
+            self.add(PartHashes { content, order: mix(major, hashes.order) }, is_held);
+        }
+    }
+}
+
+/// Processors differ in the sign and the payload that they give a NaN.
+fn is_nan(head: &[u8]) -> bool {
+    match *head {
+        [0xf9, high, low] => u16::from_be_bytes([high, low]) & 0x7fff > 0x7c00,
+        [0xfa, a, b, c, d] => f32::from_be_bytes([a, b, c, d]).is_nan(),
+        [0xfb, a, b, c, d, e, f, g, h] => f64::from_be_bytes([a, b, c, d, e, f, g, h]).is_nan(),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, HashSet, VecDeque};
+    use std::sync::Arc;
+
+    use serde::Serializer;
+    use serde::ser::SerializeStruct;
+
+    use super::*;
+
+    fn digest(value: impl Serialize) -> Digest {
+        digest_of(&*black_box(Box::new(value))).expect("the value has a readable form")
+    }
+
+    /// Whether two nodes with these values accuse each other.
+    fn differ<A: Serialize, B: Serialize>(one: A, other: B) -> bool {
+        let (one, other) = (digest(one), digest(other));
+        one.content != other.content
+            || one.ordered_parts == other.ordered_parts && one.order != other.order
+    }
+
+    #[derive(Serialize)]
+    struct Field<T> {
+        field: T,
+    }
+
+    #[derive(Serialize)]
+    struct Newtype<T>(T);
+
+    #[derive(Serialize)]
+    enum Variant<T> {
+        Tuple(T, u8),
+        Struct { field: T },
+    }
+
+    #[test]
+    fn swapped_values_and_doubled_elements_are_found() {
+        let map = |a, b| HashMap::from([("a", a), ("b", b)]);
+        assert!(differ(map(1, 2), map(2, 1)));
+        assert!(differ(Field { field: (1, 2) }, Field { field: (2, 1) }));
+        assert!(differ(Variant::Tuple(1, 2), Variant::Tuple(2, 1)));
+        assert!(differ(vec![7], vec![7, 7]));
+        assert!(differ(vec![7, 7], vec![8, 8]));
+        assert!(differ("12".to_owned(), "21".to_owned()));
+    }
+
+    #[test]
+    fn the_order_of_a_held_sequence_counts() {
+        fn check<T: Serialize>(hold: impl Fn(Vec<u8>) -> T) {
+            assert!(differ(hold(vec![1, 2]), hold(vec![2, 1])), "{}", std::any::type_name::<T>());
+            assert_eq!(digest(hold(vec![1, 2])), digest(hold(vec![1, 2])));
+        }
+        check(|it| it);
+        check(VecDeque::from);
+        check(|field| Field { field });
+        check(|it| Newtype(Some(Box::new(it))));
+        check(|field| Variant::Struct { field });
+        check(|it| Variant::Tuple(it, 0));
+        check(|field| HashMap::from([(1, vec![Field { field }])]));
+        check(|field| BTreeMap::from([(1, Box::new(Field { field }))]));
+    }
+
+    fn set() -> HashSet<u8> {
+        (0..40).collect()
+    }
+
+    fn listed(set: &HashSet<u8>) -> Vec<u8> {
+        set.iter().copied().collect()
+    }
+
+    #[derive(Clone, Serialize)]
+    #[serde(into = "Field<Vec<u8>>")]
+    struct Proxied(HashSet<u8>);
+
+    impl From<Proxied> for Field<Vec<u8>> {
+        fn from(Proxied(set): Proxied) -> Self {
+            Field { field: listed(&set) }
+        }
+    }
+
+    /// Writes its set in several ways that look ordered.
+    struct Disguised(HashSet<u8>);
+
+    impl Serialize for Disguised {
+        fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+            let list = listed(&self.0);
+            let text: Vec<String> = list.iter().map(u8::to_string).collect();
+            let mut fields = out.serialize_struct("Disguised", 5)?;
+            fields.serialize_field("list", &list)?;
+            fields.serialize_field("slice", &list[..])?;
+            fields.serialize_field("text", &text.join(","))?;
+            fields.serialize_field("boxed", &Some(Box::new(Field { field: list.clone() })))?;
+            fields.serialize_field("nested", &vec![Field { field: list.clone() }])?;
+            fields.end()
+        }
+    }
+
+    fn nested<S: Serializer>(set: &HashSet<u8>, out: S) -> Result<S::Ok, S::Error> {
+        vec![Field { field: listed(set) }].serialize(out)
+    }
+
+    #[derive(Serialize)]
+    struct With(#[serde(serialize_with = "nested")] HashSet<u8>, u8);
+
+    struct Nested(HashSet<u8>);
+
+    impl Serialize for Nested {
+        fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+            nested(&self.0, out)
+        }
+    }
+
+    #[test]
+    fn equal_values_have_one_digest_whatever_order_their_hash_sets_have() {
+        fn check<T: Serialize>(make: impl Fn() -> T) {
+            assert_eq!(digest(make()), digest(make()), "{}", std::any::type_name::<T>());
+        }
+        check(set);
+        check(|| vec![Field { field: set() }]);
+        check(|| set().into_iter().map(|it| (it, vec![it, 0])).collect::<HashMap<_, _>>());
+        check(|| set().into_iter().collect::<BinaryHeap<_>>());
+        check(|| Proxied(set()));
+        check(|| vec![Some(Proxied(set()))]);
+        check(|| Field { field: Disguised(set()) });
+        check(|| With(set(), 0));
+        check(|| Field { field: Nested(set()) });
+    }
+
+    #[test]
+    fn builds_with_other_collections_or_processors_agree() {
+        assert!(!differ(vec![2, 1], BTreeSet::from([1, 2])));
+        assert!(!differ(set(), listed(&set())));
+        assert!(!differ(vec![1, 2], &*Arc::<[u8]>::from([1, 2])));
+        assert!(!differ(f64::NAN, -f64::NAN));
+        assert!(!differ(f64::NAN, f64::from_bits(f64::NAN.to_bits() + 1)));
+        assert!(!differ(Some(None::<u8>), None::<u8>));
+        assert!(differ(f64::NAN, f64::INFINITY));
+    }
+
+    /// Nodes of all releases with one library level compare these numbers.
+    #[test]
+    fn the_digest_of_a_value_never_changes() {
+        let value = Field { field: (vec![1, -2], "ab".to_owned(), BTreeMap::from([(1, 0.5)])) };
+        let Digest { content, order, ordered_parts } = digest(value);
+        let expected =
+            [16_339_004_669_619_230_248, 9_978_298_742_135_064_418, 11_842_702_188_722_938_865];
+        assert_eq!([content, order, ordered_parts], expected);
+    }
+}
