@@ -289,6 +289,8 @@ mod documents {
     struct Snapshots;
     #[doc = include_str!("../../docs/embed/tests.md")]
     struct Tests;
+    #[doc = include_str!("../../docs/embed/transport.md")]
+    struct OwnTransport;
     #[doc = include_str!("../../docs/embed/backups.md")]
     struct Backups;
     #[doc = include_str!("../../docs/embed/new-versions.md")]

@@ -21,10 +21,11 @@ use crate::driver::errors::ChangeError;
 use crate::driver::reads::{ReadLevel, ReadPath};
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
-use crate::peers::AddressBook;
 use crate::peers::admission::AdmissionEvent;
 use crate::peers::book::Trial;
+use crate::peers::founder_letter::FounderLetter;
 use crate::peers::register::DirectoryId;
+use crate::peers::{AddressBook, Register};
 use crate::runtime::members::Members;
 use crate::runtime::task::panics;
 use crate::telemetry::vitals::VitalsWatch;
@@ -142,6 +143,8 @@ pub(super) enum Errand {
     Fitness(Index),
     /// The asking node has lost its snapshot.
     Snapshot(crate::driver::snapshots::Lack),
+    /// The asking node founds a cluster, and waits for the other one.
+    Founder(FounderLetter),
 }
 
 /// Follows a change that insists. A leader of release 5 ignores the byte, and makes every change anyway.
@@ -179,6 +182,8 @@ pub(super) struct WeakHandle {
     members: Arc<Members>,
     level: watch::Receiver<ClusterLevel>,
     book: Option<AddressBook>,
+    /// The register of a founder whose transport has no handshake. Only the tasks of [`serve`] have it.
+    pub(super) founders: Option<Register>,
     pub(super) forwarder: Option<Forwarder>,
     /// Held until the driver has the change. So no change undoes another.
     turn: Arc<Mutex<()>>,
@@ -186,11 +191,23 @@ pub(super) struct WeakHandle {
 
 /// Starts the tasks that ask for a lost snapshot, do the errands of other nodes, and look for a preferred
 /// leader. They end with the node.
-pub(crate) fn serve(handle: &Handle, election_timeout: Duration) {
-    let node = WeakHandle::of(handle);
+pub(crate) fn serve(handle: &Handle, election_timeout: Duration, founders: Option<Register>) {
+    let node = WeakHandle { founders, ..WeakHandle::of(handle) };
 
-    let may_borrow_state = || node.book.as_ref().is_some_and(|it| it.register().may_lack_state());
-    if node.reads.lost.is_some() || may_borrow_state() {
+    if node.founders.is_some() {
+        let (meet, proposer) =
+            (node.clone().meet_founders(election_timeout), handle.proposer.clone());
+        let until_stopped = async move {
+            tokio::select! {
+                () = proposer.closed() => {}
+                () = meet => {}
+            }
+        };
+        tokio::spawn(until_stopped.in_current_span());
+    }
+
+    let register = node.founders.as_ref().or(node.book.as_ref().map(AddressBook::register));
+    if node.reads.lost.is_some() || register.is_some_and(Register::may_lack_state) {
         tokio::spawn(node.clone().ask_for_snapshot(election_timeout).in_current_span());
     }
 
@@ -231,6 +248,7 @@ impl WeakHandle {
             members: Arc::clone(&handle.members),
             level: handle.level.clone(),
             book: handle.book.clone(),
+            founders: None,
             forwarder: handle.forwarder.clone(),
             turn: Arc::clone(&handle.changing),
         }
@@ -300,6 +318,10 @@ impl WeakHandle {
             }
             Ok(Errand::Snapshot(lack)) => {
                 let answer = self.supply(question.from, lack).await;
+                return question.answer(answer);
+            }
+            Ok(Errand::Founder(letter)) => {
+                let answer = self.answer_founder(question.from, letter).await;
                 return question.answer(answer);
             }
             _ if !leads => Err(MemberError::NoLeader),

@@ -5,7 +5,7 @@
 //! register   the peers that the node has met    log/      the write-ahead log
 //! addresses  where the peers are                states/   snapshots, in chunks
 //! settings   what a restart must not forget
-//! history    how far the peers have come
+//! history    how far the peers have come        origin    with what the directory began
 //! ```
 //!
 //! **Creation.** The file `identity` gets its name last, after everything else is durable. Until
@@ -32,7 +32,8 @@ use crate::peers::{DirectoryId, register};
 const LOCK: &str = "lock";
 
 /// The other files that an incomplete directory may contain.
-const UNFINISHED: [&str; 5] = [LOCK, "log", "states", "register", "register.new"];
+pub(super) const UNFINISHED: [&str; 6] =
+    [LOCK, "log", "states", "origin", "register", "register.new"];
 
 /// An open directory. No other process can open it until this value is dropped.
 #[derive(Debug)]

@@ -1,45 +1,68 @@
-//! Creates the directory of a founder whose cluster begins with a state.
+//! Creates the directory of a node whose state machine may hold data.
 //!
-//! The log begins with a snapshot of that state, as if all founders had applied and compacted the same
+//! A founder's log begins with a snapshot of that state, as if all founders had applied and compacted the same
 //! entries. So the protocol needs no rule for it, and a member that joins later gets the snapshot.
 
+use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_spec::{Durable, EntryId, HardState, Log, Snapshot};
+use quorate_spec::{Durable, EntryId, HardState, Log, Snapshot, Term};
 
 use crate::disk::device::{DiskFolder, Folder};
-use crate::disk::directory::Directory;
+use crate::disk::directory::{Directory, UNFINISHED};
 use crate::disk::format::Format;
+use crate::disk::identity::{DRAFT, IDENTITY};
 use crate::disk::log_writer::Job;
+use crate::disk::origin::{ORIGIN, Origin, name_of};
 use crate::disk::snapshot_files::SnapshotFiles;
+use crate::disk::volume::is_of_volume;
 use crate::disk::{
     DirectoryIdentity, DiskOptions, OpenError, identity, log_storage, open_folder, small_files,
 };
 use crate::peers::Register;
 use crate::peers::files::REGISTER;
+use crate::peers::first_state::StateExtent;
 use crate::storage::record::MachineState;
 use crate::storage::space::Space;
 use crate::storage::state::Cutter;
+
+/// Describes with what a directory begins.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Beginning {
+    pub(crate) origin: Origin,
+    /// `None` if the log begins with entry 1.
+    pub(crate) snapshot: Option<FirstSnapshot>,
+    /// Whether founders with other snapshots may have the same data.
+    pub(crate) may_vary: bool,
+}
 
 /// Describes the state with which a cluster begins.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FirstSnapshot {
     /// The entry after which the log begins.
     pub(crate) last: EntryId,
+    /// The node's first term. Founders need not agree on it.
+    pub(crate) term: Term,
     /// A hash of the state and of `last`, which the founders compare.
     pub(crate) digest: u64,
     /// The length of what the machine has written.
     pub(crate) bytes: u64,
 }
 
-/// Creates the directory, unless it is complete already. `write` writes the snapshot, or returns `None` for
-/// a cluster that begins empty. After an error or a crash, the next start begins again.
+impl Beginning {
+    pub(crate) fn without_state(origin: Origin) -> Beginning {
+        Beginning { origin, snapshot: None, may_vary: false }
+    }
+}
+
+/// Creates the directory, unless it is complete already. `write` writes the snapshot, if there is one. After an
+/// error or a crash, the next start begins again.
 pub(crate) fn create<E: From<OpenError>>(
     path: &Path,
     options: DiskOptions,
-    write: impl FnOnce(DirectoryIdentity, &mut dyn Write) -> Result<Option<FirstSnapshot>, E>,
+    write: impl FnOnce(DirectoryIdentity, &mut dyn Write) -> Result<Beginning, E>,
 ) -> Result<(), E> {
     let DiskOptions { cluster, node, configuration, .. } = options;
     let directory = Directory::open(path, cluster, node, None)?;
@@ -55,20 +78,36 @@ pub(crate) fn create<E: From<OpenError>>(
     let space = Arc::new(Space::new(Folder::SEGMENT, states.usage()));
     let snapshots = SnapshotFiles::open(states, own.incarnation, EntryId::default(), space)?;
     let mut cutter = Cutter::new(&snapshots.chunks);
-    let Some(FirstSnapshot { last, digest, .. }) = write(own, &mut cutter)? else {
-        return Ok(own.complete(&root, &log, configuration)?);
-    };
-    let kept = cutter.finish().and_then(|bytes| keep(&snapshots, MachineState { last, bytes }));
-    kept.map_err(OpenError::io("write the first state to", path))?;
+    let Beginning { mut origin, snapshot, may_vary } = write(own, &mut cutter)?;
 
-    let founders = configuration.members().collect();
-    let register = Register::fresh_with_state(node, own.incarnation, founders, digest);
-    let durable = Durable {
-        hard_state: HardState { current_term: last.term, voted_for: None },
-        log: Log::from_snapshot(Snapshot::new(last, configuration)),
-    };
+    let extent = snapshot.map(|it| StateExtent { last: it.last, bytes: it.bytes });
+    let register = Register::fresh_with_state(
+        node,
+        own.incarnation,
+        configuration.members().collect(),
+        snapshot.map(|it| it.digest),
+        may_vary.then(|| extent.unwrap_or_default()),
+    );
+
+    let mut durable = Durable::genesis(configuration.clone());
+    if let Some(FirstSnapshot { last, term, .. }) = snapshot {
+        let unwritten = || OpenError::io("write the first state to", path);
+        let bytes = cutter.finish().map_err(unwritten())?;
+        if let Origin::Own { snapshot, .. } = &mut origin {
+            *snapshot = name_of(&bytes);
+        }
+        keep(&snapshots, MachineState { last, bytes }).map_err(unwritten())?;
+
+        durable = Durable {
+            hard_state: HardState { current_term: term, voted_for: None },
+            log: Log::from_snapshot(Snapshot::new(last, configuration)),
+        };
+    }
 
     log_storage::create_from(&log, Format { seed: own.incarnation }, durable)?;
+    // The draft of the identity still marks the directory as incomplete, so this file needs no draft.
+    small_files::write_synced(&root, ORIGIN, &origin.print())
+        .map_err(OpenError::io("write", &root.path(ORIGIN)))?;
     small_files::replace(&root, REGISTER, &register)?;
     Ok(identity::finish(&root)?)
 }
@@ -79,4 +118,16 @@ fn keep(snapshots: &SnapshotFiles<Folder>, state: MachineState) -> io::Result<()
         Job::Abandoned(_, error) | Job::Failed(error) => Err(io::Error::other(error)),
         _ => Ok(()),
     }
+}
+
+/// Marks a directory without a term and without an entry as incomplete, so that it can be created again. Leaves
+/// it alone if it has further files.
+pub(crate) fn undo_creation(path: &Path) -> io::Result<()> {
+    for file in fs::read_dir(path)? {
+        let name = file?.file_name().to_string_lossy().into_owned();
+        if name != IDENTITY && !UNFINISHED.contains(&&*name) && !is_of_volume(&name) {
+            return Ok(());
+        }
+    }
+    fs::rename(path.join(IDENTITY), path.join(DRAFT))
 }

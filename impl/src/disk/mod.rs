@@ -25,6 +25,7 @@ pub(crate) mod format;
 mod identity;
 pub(crate) mod log_storage;
 pub(crate) mod log_writer;
+pub(crate) mod origin;
 #[cfg(test)]
 mod panics;
 pub(crate) mod partial_file;
@@ -80,7 +81,8 @@ pub struct DiskOptions {
     ///
     /// Give the [`register`](DiskStorage::register) to the node's
     /// [`TcpTransport`](crate::tcp::TcpTransport). The transport then lets the node take part once
-    /// all first members have confirmed each other. Any other transport must do this itself.
+    /// all first members have confirmed each other. With any other transport, create the directory with
+    /// [`Builder::create_directory`](crate::Builder::create_directory).
     pub configuration: Configuration,
     /// The latest entries stay in memory up to this many bytes. Entries that are not durable yet
     /// always stay.

@@ -17,11 +17,12 @@ use crate::testing::NoState;
 /// The snapshot thread panics when it is asked to write the snapshot up to this entry.
 pub(super) const PLANTED: Index = Index(0xDEAD);
 
-fn storage() -> (tempfile::TempDir, DiskStorage) {
+async fn storage() -> (tempfile::TempDir, DiskStorage) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let options = DiskOptions::new(7, NodeId(1), Configuration::of([NodeId(1)]));
-    let storage =
-        DiskStorage::open(folder.path().join("node"), options).expect("the directory is new");
+    let (path, builder) = (folder.path().join("node"), Builder::new(NodeId(1)));
+    builder.create_directory(&path, options.clone(), NoState).await.expect("the directory is new");
+    let storage = DiskStorage::open(path, options).expect("the directory is closed");
     (folder, storage)
 }
 
@@ -35,7 +36,7 @@ async fn stopped(storage: DiskStorage, harm: impl FnOnce()) -> StopReason {
 
 #[tokio::test]
 async fn a_panic_of_the_log_writer_stops_the_node() {
-    let (_folder, storage) = storage();
+    let (_folder, storage) = storage().await;
     let jobs = storage.log.jobs.clone();
     let reason = stopped(storage, || drop(jobs.send(Job::Panic))).await;
     assert_eq!(reason, StopReason::Storage(StorageError::WriterGone));
@@ -43,7 +44,7 @@ async fn a_panic_of_the_log_writer_stops_the_node() {
 
 #[tokio::test]
 async fn a_panic_of_the_snapshot_writer_stops_the_node() {
-    let (_folder, mut storage) = storage();
+    let (_folder, mut storage) = storage().await;
     let last = EntryId { term: Term(1), index: PLANTED };
     storage.keep(MachineState { last, bytes: b"state".as_slice().into() });
     let reason = stopped(storage, || ()).await;

@@ -24,6 +24,8 @@ impl<H: NodeHost> Driver<H> {
         }
         let Some(packet) = self.within_room(packet) else { return Ok(()) };
 
+        self.follow_first_leader(&packet)?;
+
         let snapshot = snapshot_in(&packet);
         self.pass_to_protocol(packet)?;
 
@@ -37,7 +39,8 @@ impl<H: NodeHost> Driver<H> {
     /// Whether the protocol may get this packet.
     fn judge(&mut self, packet: &Packet) -> Ruling {
         let envelope = &packet.envelope;
-        if !packet.is_complete() || self.agreement.refuses(self.node.id(), envelope.from) {
+        let is_refused = self.agreement.refuses(self.node.id(), envelope.from);
+        if !packet.is_complete() || is_refused || self.upkeep.choosing.is_some() {
             return Ruling::Ignore;
         }
         self.old_copies.admits(&self.node, &self.protocol.params, envelope, || self.clock.now())

@@ -23,6 +23,7 @@ use crate::storage::chunks::ChunkStore;
 use crate::storage::state::DamageReport;
 use crate::storage::stored_files::{Remedy, StoredFiles};
 use crate::telemetry::metrics::Metrics;
+use crate::transport::Packet;
 
 /// The driver's state for all of this.
 pub(crate) struct Upkeep {
@@ -33,8 +34,12 @@ pub(crate) struct Upkeep {
     scrub: Option<oneshot::Sender<()>>,
     /// The last entry of the node's snapshot, if the node has started without it.
     lost: Option<EntryId>,
-    /// The register of a founder that may still borrow its first state.
+    /// The register of a founder that may still borrow its first state, or that waits for the others' letters.
     pub(super) choosing: Option<Register>,
+    /// The register of a founder whose transport has no handshake.
+    pub(crate) founders: Option<Register>,
+    /// The node joins with a machine that may hold data, and has neither a snapshot nor an entry yet.
+    pub(crate) refuses_entry_1: bool,
     /// See [`Lack`].
     life: u64,
     /// The operators who wait, each for a snapshot that covers this entry.
@@ -73,7 +78,7 @@ impl Upkeep {
         metrics: &Metrics,
     ) -> Upkeep {
         metrics.stored.snapshot_lost.set(lost.is_some().into());
-        metrics.stored.damages.inc_by(lost.is_some().into());
+        metrics.stored.damages.inc_by(lost.is_some_and(|last| last != EntryId::ZERO).into());
 
         let files = chunks.owner().and_then(|files| files.upgrade());
         let room = files.map(|files| LogRoom::new(files.space()));
@@ -84,6 +89,8 @@ impl Upkeep {
             scrub: None,
             lost,
             choosing: None,
+            founders: None,
+            refuses_entry_1: false,
             life: 0,
             operators: Vec::new(),
             sent: BTreeMap::new(),
@@ -93,19 +100,22 @@ impl Upkeep {
         }
     }
 
-    /// The last entry of the lost snapshot.
+    /// Until the machine has applied this entry, its state is not the cluster's.
     pub(crate) fn lost(&self) -> Option<Index> {
-        self.lost.map(|last| last.index)
+        let lost = self.lost.or(self.refuses_entry_1.then_some(EntryId::ZERO));
+        lost.map(|last| last.index.max(Index(1)))
     }
 }
 
 impl<H: NodeHost> Driver<H> {
     pub(super) fn start_upkeep(&mut self) -> Result<(), StopReason> {
         let register = self.agreement.book.as_ref().map(|book| book.register());
-        self.upkeep.choosing = register.filter(|it| it.may_lack_state()).cloned();
+        let choosing = register.filter(|it| it.may_lack_state());
+        self.upkeep.choosing = self.upkeep.founders.as_ref().or(choosing).cloned();
         if self.upkeep.lost.is_some() {
             self.begin_loss()?;
         }
+        self.follow_founders()?;
 
         self.start_scrub();
         self.tell_snapshots(SnapshotEvent::Started)
@@ -152,8 +162,22 @@ impl<H: NodeHost> Driver<H> {
     /// Once the founders have chosen their first state, a founder that has borrowed it lacks its snapshot. No
     /// packet or letter arrives before that choice.
     pub(super) fn follow_founders(&mut self) -> Result<(), StopReason> {
-        let chosen = self.upkeep.choosing.take_if(|register| !register.choice().is_open());
+        let chosen =
+            self.upkeep.choosing.take_if(|register| register.missing_founders().is_empty());
         if chosen.is_some_and(|it| it.choice().is_borrowed) { self.begin_loss() } else { Ok(()) }
+    }
+
+    /// The leader's entries must not be applied on top of the data of a node that joins. So that node lacks its
+    /// snapshot once it gets entry 1, and asks for one.
+    pub(super) fn follow_first_leader(&mut self, packet: &Packet) -> Result<(), StopReason> {
+        if !self.upkeep.refuses_entry_1 {
+            return Ok(());
+        }
+
+        let has_snapshot = self.node.log().base() != EntryId::ZERO;
+        let has_entry_1 = packet.records.first().is_some_and(|it| it.id.index == Index(1));
+        self.upkeep.refuses_entry_1 = !has_snapshot && !has_entry_1;
+        if has_entry_1 && !has_snapshot { self.begin_loss() } else { Ok(()) }
     }
 
     pub(super) fn may_lack_state(&self) -> bool {
@@ -184,9 +208,9 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// What to ask for, and the members to ask, the leader first. `None` once the machine has a state. There is
-    /// nobody to ask while the founders choose.
+    /// nobody to ask while the founders choose, or before the node has heard a leader.
     fn lack(&self) -> Option<(Lack, Vec<NodeId>)> {
-        if self.upkeep.choosing.is_some() {
+        if self.upkeep.choosing.is_some() || self.upkeep.refuses_entry_1 {
             return Some((Lack::default(), Vec::new()));
         }
 

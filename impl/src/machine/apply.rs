@@ -302,6 +302,8 @@ impl Applier {
         };
 
         let has_state = is_durable || last.index > Index::ZERO;
+        let real =
+            if machine.owes_snapshot { RealSnapshot::Wanted } else { RealSnapshot::Unwanted };
         let mut thread = MachineThread {
             has_saved_verdict: machine.standing.differs(),
             machine,
@@ -311,7 +313,7 @@ impl Applier {
             last: if has_state { Some(last) } else { None },
             resumed: last,
             can_commit: false,
-            real: RealSnapshot::Unwanted,
+            real,
             schedule,
             published,
             host: host.clone(),

@@ -42,8 +42,8 @@ use crate::storage::state::{STUB, StateBytes};
 ///   goes, because the node repeats an interrupted restore.
 ///
 /// If a founder's store has data and no checkpoint, the new cluster begins with that data. If the founders'
-/// snapshots differ, it begins with the longest one. Each other founder first saves its own data as
-/// `replaced.export` in its directory, and logs a warning.
+/// snapshots differ, it begins with that of the majority: see `docs/embed/backups.md`. Each other founder first
+/// saves its own data as `replaced.export` in its directory, and logs a warning.
 pub trait DurableState {
     /// The checkpoint of the last commit, or `None` if there was none. The node calls this only at its
     /// start.
@@ -117,6 +117,16 @@ impl<M: StateMachine> Sessions<M> {
             typed.check_unused()?;
         }
 
+        // This restore must not count as that of a borrowed state.
+        let is_awaited = self.awaited_replacement().is_some();
+        if let Some(own) = real_snapshot
+            && self.replaced.as_ref().is_some_and(|it| it.has_own_snapshot())
+            && (is_awaited || !self.is_durable())
+        {
+            self.restore(own.reader())?;
+            return Ok(if is_awaited { EntryId::ZERO } else { base });
+        }
+
         if let Some(replaced) = self.awaited_replacement() {
             // An interrupted restore may have left a peer's checkpoint.
             if !replaced.is_saved() {
@@ -138,12 +148,17 @@ impl<M: StateMachine> Sessions<M> {
             Some(snapshot) if snapshot.is_stub() && self.is_durable() => {
                 Err(ResumeError::Failed(format!(
                     "the state machine's store ends with entry {}, but it had committed entry {}, and the log \
-                 was compacted up to there. The store was lost or replaced, or its `commit` does not sync",
+                     was compacted up to there. The store was lost or replaced, or its `commit` does not sync",
                     checkpoint.map_or(Index::ZERO, |it| it.last.index),
                     base.index
                 )))
             }
-            Some(snapshot) => self.resume_from(base, &snapshot),
+            Some(snapshot) => {
+                if checkpoint.is_none() {
+                    self.save_unowned_store()?;
+                }
+                self.resume_from(base, &snapshot)
+            }
             None => Ok(base),
         }
     }

@@ -5,7 +5,7 @@
 //! ```
 
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,14 +88,14 @@ impl<W: Write> Write for HashedState<W> {
 }
 
 /// An export whose head was read.
-pub(super) struct ExportReader {
+pub(crate) struct ExportReader {
     pub(super) head: ExportHead,
     file: BufReader<File>,
     pub(super) length: u64,
 }
 
 impl ExportReader {
-    pub(super) fn open(path: &Path) -> io::Result<ExportReader> {
+    pub(crate) fn open(path: &Path) -> io::Result<ExportReader> {
         let mut file = BufReader::new(File::open(path)?);
         let length = file.get_ref().metadata()?.len();
         if length < HEAD as u64 || number(&mut file)?.to_le_bytes() != FORMAT {
@@ -110,6 +110,12 @@ impl ExportReader {
         Ok(ExportReader { head, file, length })
     }
 
+    /// The last entry and the digest that the file names. Does not check them.
+    pub(crate) fn identify(mut self) -> io::Result<(EntryId, u64)> {
+        self.file.seek(SeekFrom::End(-(OUT_LEN as i64)))?;
+        Ok((self.head.last, number(&mut self.file)?))
+    }
+
     /// Copies the machine's bytes, and returns their hash. After an error, discard the copy.
     pub(super) fn copy(mut self, out: &mut dyn Write) -> io::Result<Hash> {
         let mut state = (&mut self.file).take(self.length);
@@ -120,6 +126,10 @@ impl ExportReader {
         self.file.read_exact(&mut stored)?;
         if hash == stored { Ok(hash) } else { Err(damaged()) }
     }
+}
+
+pub(super) fn digest_of(hash: Hash) -> u64 {
+    u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has more than eight bytes"))
 }
 
 fn damaged() -> io::Error {
@@ -246,7 +256,9 @@ fn refuse_other_file(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         found => found?,
     };
-    if found.is_file() && is_empty_or_export(path)? {
+    // The rename would replace a link such as `/dev/stdout`.
+    let is_empty_link = found.len() == 0 && path.is_symlink();
+    if found.is_file() && !is_empty_link && is_empty_or_export(path)? {
         return Ok(());
     }
 

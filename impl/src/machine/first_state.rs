@@ -3,27 +3,38 @@
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use blake3::Hash;
 use quorate_spec::{EntryId, Index, Term};
-use tracing::warn;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::disk::DirectoryIdentity;
-use crate::disk::first_snapshot::FirstSnapshot;
+use crate::disk::first_snapshot::{Beginning, FirstSnapshot};
+use crate::disk::origin::{Origin, hash_of};
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::{StoreCheckpoint, StoreOwner, StoreStage};
-use crate::machine::export::{ExportHead, ExportReader, HashedState};
+use crate::machine::export::{ExportHead, ExportReader, HashedState, digest_of};
 use crate::machine::sessions::Sessions;
 use crate::storage::state::STUB;
 
 /// Where the founders of a cluster take its first state from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum FirstState {
-    /// From a durable machine's store, if it has data that belongs to no node.
-    UnownedStore,
+    /// From the machine, if it has data that belongs to no node.
+    Unowned,
     /// From the machine, whatever it holds.
     Machine,
     Export(PathBuf),
+}
+
+/// What a program has said about its first state.
+pub(crate) struct FirstStateWish {
+    pub(crate) source: FirstState,
+    /// The old cluster had at least this entry.
+    pub(crate) after: EntryId,
+    /// False if the program has turned snapshots off. Its machine need not be able to write one.
+    pub(crate) has_snapshots: bool,
 }
 
 /// Why a founder has no first state.
@@ -34,56 +45,79 @@ pub(crate) enum FirstStateError {
 }
 
 /// The entry that stands for a state that no log has made.
-const FIRST: EntryId = EntryId { term: Term(1), index: Index(1) };
+pub(super) const FIRST: EntryId = EntryId { term: Term(1), index: Index(1) };
 
-/// The new log continues the numbers of the old one, because a machine may have stored them.
-fn continuing(last: EntryId) -> EntryId {
-    if last.index == Index::ZERO { FIRST } else { last }
+/// A restored cluster skips this many indices and terms. The old one may have gone on after its export, and have
+/// handed them out as fencing tokens. At 100,000 writes a second, the indices last for 115 days.
+pub(crate) const SKIPPED_INDICES: u64 = 1_000_000_000_000;
+const SKIPPED_TERMS: u64 = 1_000_000;
+
+/// The entry after which a restored cluster begins. `one` and `two` are entries of the old cluster.
+fn far_after(one: EntryId, two: EntryId) -> io::Result<EntryId> {
+    let skip = |last: u64, gap: u64| {
+        let next = last.checked_add(gap).filter(|next| *next <= u64::MAX / 2);
+        next.ok_or_else(|| io::Error::other("the old cluster's last entry is impossibly high"))
+    };
+    let term = Term(skip(one.term.max(two.term).0, SKIPPED_TERMS)?);
+    let index = Index(skip(one.index.max(two.index).0, SKIPPED_INDICES)?);
+    Ok(EntryId { term, index })
 }
 
-fn described(last: EntryId, hash: Hash, bytes: u64) -> FirstSnapshot {
-    let start = hash.as_bytes().first_chunk().expect("a hash has more than eight bytes");
-    FirstSnapshot { last: continuing(last), digest: u64::from_le_bytes(*start), bytes }
+/// A restored cluster takes its term from the clock, in microseconds. So it also passes the terms of an earlier
+/// restore of the same export, which no file shows.
+fn described(last: EntryId, digest: u64, bytes: u64) -> FirstSnapshot {
+    let now = UNIX_EPOCH.elapsed().ok().and_then(|it| u64::try_from(it.as_micros()).ok());
+    let floor = if last.index.0 >= SKIPPED_INDICES { now.unwrap_or(0) } else { 0 };
+    FirstSnapshot { last, term: last.term.max(Term(floor)), digest, bytes }
 }
 
 impl<M: StateMachine> Sessions<M> {
-    /// Writes the first snapshot for the new directory `own`. `None` if the cluster begins empty.
+    /// Whether the node has to read the machine's snapshot to know its first state. A typed machine shows its
+    /// value to the node.
+    pub(crate) fn may_hide_data(&mut self) -> bool {
+        self.typed_parts().is_none() && (self.is_durable() || !self.machine.is_blank())
+    }
+
+    /// Writes the first snapshot for the new directory `own` of a founder.
     pub(crate) fn write_first_state(
         &mut self,
-        source: &FirstState,
+        wish: &FirstStateWish,
         own: DirectoryIdentity,
         out: &mut dyn Write,
-    ) -> Result<Option<FirstSnapshot>, FirstStateError> {
+    ) -> Result<Beginning, FirstStateError> {
         // Loading a checkpoint replaces the limits by the stored ones.
         let limits = self.limits();
         let checkpoint = self.load_checkpoint().map_err(FirstStateError::Machine)?;
         self.forget_sessions(limits);
 
-        let refusal = match (source, checkpoint) {
+        let refusal = match (&wish.source, checkpoint) {
             (FirstState::Export(path), None) => {
-                let copied = self.copy_export(path, out);
-                return copied
-                    .map(Some)
-                    .map_err(|error| FirstStateError::Export(path.clone(), error));
+                let copied = self.copy_export(path, wish.after, out);
+                return copied.map_err(|error| FirstStateError::Export(path.clone(), error));
             }
             (FirstState::Export(_), Some(_)) => {
                 "the state machine's store has a checkpoint, and the export would replace its data. \
                  Keep that store, and check the paths and the mounts. To restore the export, start \
                  with a new, empty store"
             }
-            (FirstState::UnownedStore, Some(checkpoint)) if !is_released(checkpoint, own) => {
+            (FirstState::Unowned, Some(checkpoint)) if !is_released(checkpoint, own) => {
                 "the directory is new, but the state machine's store has a checkpoint. The store \
                  belongs to another node, or this node's directory is missing. Keep the store, and \
                  check the paths and the mounts. Only a new node needs a new, empty store. If no \
                  directory is left, found a new cluster on a copy of the store, with \
                  `Builder::found_from_machine`. That loses the writes since the store's last commit"
             }
-            _ => return self.adopt(source, checkpoint, own, out).map_err(FirstStateError::Machine),
+            _ => return self.adopt(wish, checkpoint, own, out).map_err(FirstStateError::Machine),
         };
         Err(FirstStateError::Machine(refusal.to_owned()))
     }
 
-    fn copy_export(&mut self, path: &Path, out: &mut dyn Write) -> io::Result<FirstSnapshot> {
+    fn copy_export(
+        &mut self,
+        path: &Path,
+        after: EntryId,
+        out: &mut dyn Write,
+    ) -> io::Result<Beginning> {
         let export = ExportReader::open(path)?;
         let ExportHead { last, level } = export.head;
         let bytes = export.length;
@@ -91,81 +125,159 @@ impl<M: StateMachine> Sessions<M> {
         // An export has only the machine's bytes. A snapshot begins with the level and the sessions.
         self.raise(level).map_err(io::Error::other)?;
         self.capture()(out)?;
-        let hash = export.copy(out)?;
-        Ok(described(last, hash, bytes))
+        let file = digest_of(export.copy(out)?);
+
+        let last = far_after(last, after)?;
+        let digest =
+            xxh3_64([file, last.term.0, last.index.0].map(u64::to_le_bytes).as_flattened());
+        Ok(Beginning {
+            origin: Origin::Export { file, path: hash_of(path), first: last.index.0 },
+            snapshot: Some(described(last, digest, bytes)),
+            may_vary: false,
+        })
     }
 
-    /// Takes the data that the machine has. A durable machine keeps that data where it is, and its log begins with
-    /// a stub.
+    /// Takes the data that the machine has.
     fn adopt(
         &mut self,
-        source: &FirstState,
+        wish: &FirstStateWish,
         checkpoint: Option<StoreCheckpoint>,
         own: DirectoryIdentity,
         out: &mut dyn Write,
-    ) -> Result<Option<FirstSnapshot>, String> {
-        let last = checkpoint.map_or(FIRST, |it| continuing(it.last));
-        if !self.is_durable() {
-            return self.copy_machine(last, out).map(Some).map_err(unreadable);
-        }
-
-        // Release 3 took no snapshot before the first commit, so a store need not be able to write one.
-        let may_fail = *source == FirstState::UnownedStore
-            && checkpoint.is_none()
-            && self.has_varying_snapshots();
-        let (hash, bytes) = match self.measure(last) {
-            Err(error) if may_fail => {
-                warn!(
-                    node = %own.node, %error,
-                    "the new store cannot write a snapshot, so it counts as empty. If it has data, the \
-                     other nodes will lack that data"
-                );
-                return Ok(None);
-            }
-            measured => measured.map_err(unreadable)?,
+    ) -> Result<Beginning, String> {
+        let is_asked = wish.source == FirstState::Machine;
+        let salvaged = self.typed_parts().and_then(|typed| typed.salvaged());
+        let last = match checkpoint {
+            Some(checkpoint) if is_interrupted(checkpoint, own) => Ok(checkpoint.last),
+            Some(checkpoint) => far_after(checkpoint.last, wish.after),
+            None if is_asked => far_after(salvaged.unwrap_or_default(), wish.after),
+            None => Ok(FIRST),
         };
-        if bytes == 0 && checkpoint.is_none() {
-            return Ok(None);
-        }
+        let last = last.map_err(unreadable)?;
+
+        let is_durable = self.is_durable();
+        let found = if is_durable {
+            self.adopt_store(last, !is_asked && checkpoint.is_none(), own, out)?
+        } else {
+            match self.copy_machine(last, out) {
+                Err(_) if !is_asked && !wish.has_snapshots => {
+                    return Ok(Beginning::without_state(Origin::Blank));
+                }
+                copied => Some(copied.map_err(unreadable)?).filter(|it| is_asked || it.1 > 0),
+            }
+        };
+
+        let snapshot = found.map(|(hash, bytes)| described(last, digest_of(hash), bytes));
+        let origin = match snapshot {
+            None => Origin::Empty,
+            Some(_) if is_asked => Origin::Machine,
+            Some(FirstSnapshot { digest, .. }) => Origin::Own { digest, snapshot: 0 },
+        };
+        let varies = if is_durable { self.has_varying_snapshots() } else { snapshot.is_some() };
+        Ok(Beginning { origin, snapshot, may_vary: varies && !is_asked })
+    }
+
+    /// A durable machine keeps its data where it is, and its log begins with a stub. `None` if the store `is_new`
+    /// and empty.
+    fn adopt_store(
+        &mut self,
+        last: EntryId,
+        is_new: bool,
+        own: DirectoryIdentity,
+        out: &mut dyn Write,
+    ) -> Result<Option<(Hash, u64)>, String> {
+        self.owner = Some(StoreOwner { directory: own, stage: StoreStage::Founding });
+        let measured = match self.measure(last) {
+            Ok((_, 0)) if is_new => return Ok(None),
+            // A store may create its tables with its first commit.
+            Err(_) if is_new => self.commit(last).map(|()| self.measure(last))?,
+            measured => measured,
+        };
+        let measured = measured.map_err(unreadable)?;
 
         out.write_all(&STUB).map_err(unreadable)?;
-        self.owner = Some(StoreOwner { directory: own, stage: StoreStage::Founding });
         self.commit(last)?;
-        Ok(Some(described(last, hash, bytes)))
+        Ok(Some(measured))
     }
 
     /// Writes a real snapshot of the machine.
-    fn copy_machine(&self, last: EntryId, out: &mut dyn Write) -> io::Result<FirstSnapshot> {
-        let head = ExportHead { last, level: *self.level().borrow() };
+    fn copy_machine(&self, last: EntryId, out: &mut dyn Write) -> io::Result<(Hash, u64)> {
         self.capture()(out)?;
-        let (mut hash, bytes) = HashedState::new(head, out).take(self.machine.snapshot())?;
+        let (mut hash, bytes) = self.write_machine(last, out)?;
 
         // The bytes of a hash map differ from founder to founder.
         if let Some(digest) = self.typed_parts().and_then(|typed| typed.hash_map_digest()) {
+            let head = ExportHead { last, level: *self.level().borrow() };
             let write = |out: &mut dyn Write| out.write_all(&digest.to_le_bytes());
             (hash, _) = HashedState::new(head, io::sink()).take(write)?;
         }
-        Ok(described(last, hash, bytes))
+        Ok((hash, bytes))
     }
 
     /// The hash and the length of the machine's snapshot.
     pub(crate) fn measure(&self, last: EntryId) -> io::Result<(Hash, u64)> {
+        self.write_machine(last, &mut io::sink())
+    }
+
+    fn write_machine(&self, last: EntryId, out: &mut dyn Write) -> io::Result<(Hash, u64)> {
         let head = ExportHead { last, level: *self.level().borrow() };
-        let take = || HashedState::new(head, io::sink()).take(self.machine.snapshot());
+        let take = || HashedState::new(head, out).take(self.machine.snapshot());
         catch_unwind(AssertUnwindSafe(take))
             .unwrap_or_else(|_| Err(io::Error::other("the state machine has panicked")))
+    }
+
+    /// With what the directory of a node begins that joins a cluster.
+    pub(crate) fn origin_of_joiner(&mut self, has_snapshots: bool) -> Origin {
+        // A store may load its data with its checkpoint. The start reports an error later.
+        let _ = self.load_checkpoint();
+        match self.measure(EntryId::ZERO) {
+            Ok((_, 0)) => Origin::Empty,
+            Err(_) if !has_snapshots => Origin::Blank,
+            // A program can fill a machine in memory again, but a store may be the only copy of its data.
+            measured => Origin::Joined { saves_data: measured.is_ok() && self.is_durable() },
+        }
+    }
+
+    /// Gives a machine in memory the state to which a log that begins with entry 1 applies.
+    pub(crate) fn settle_first_state(
+        &mut self,
+        origin: Option<Origin>,
+        has_snapshots: bool,
+    ) -> io::Result<()> {
+        let is_replaced = self.awaited_replacement().is_some();
+        if self.is_durable() || is_replaced || !self.may_hide_data() {
+            return Ok(());
+        }
+        if self.measure(EntryId::ZERO).is_ok_and(|(_, bytes)| bytes == 0) {
+            return Ok(());
+        }
+
+        if origin == Some(Origin::Empty) {
+            return self.machine.restore(&mut io::empty());
+        }
+        // An earlier release has not stored the first state, so only this machine has it.
+        self.owes_snapshot = has_snapshots;
+        Ok(())
     }
 }
 
 fn unreadable(error: io::Error) -> String {
-    format!("its state cannot be saved for the new cluster: {error}")
+    format!(
+        "its first state cannot be stored for the new cluster: {error}. Check the machine's \
+         `snapshot`, and the room on the disk"
+    )
+}
+
+/// Whether the founder `own` has taken this store before, and has not completed its directory.
+fn is_interrupted(checkpoint: StoreCheckpoint, own: DirectoryIdentity) -> bool {
+    checkpoint.owner.is_some_and(|StoreOwner { directory, stage }| {
+        let is_same_node = (directory.cluster, directory.node) == (own.cluster, own.node);
+        stage == StoreStage::Founding && is_same_node
+    })
 }
 
 /// Whether no node continues from this checkpoint, so that the founder `own` may take the store.
 fn is_released(checkpoint: StoreCheckpoint, own: DirectoryIdentity) -> bool {
-    checkpoint.owner.is_some_and(|StoreOwner { directory, stage }| match stage {
-        StoreStage::Running => false,
-        StoreStage::Founding => (directory.cluster, directory.node) == (own.cluster, own.node),
-        StoreStage::Salvaged => true,
-    })
+    is_interrupted(checkpoint, own)
+        || checkpoint.owner.is_some_and(|owner| owner.stage == StoreStage::Salvaged)
 }

@@ -98,6 +98,14 @@ pub trait StateMachine: Send + 'static {
         None::<fn(&mut dyn Write) -> io::Result<()>>
     }
 
+    /// Whether the machine holds no data, and so equals each other machine that says so. The default is `false`.
+    ///
+    /// A new node stores its machine's snapshot as the first state, and agrees on that state with its peers.
+    /// It skips both for a blank machine, and for a snapshot without bytes. A durable machine is never asked.
+    fn is_blank(&self) -> bool {
+        false
+    }
+
     /// The machine's store, if its data survives a restart. The node then continues from the store's last
     /// commit, and asks for a snapshot only to found a cluster, for a peer, or for an export. The default is
     /// `None`. Always give the same answer.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{NodeId, Params};
+use quorate_spec::{EntryId, NodeId, Params};
 
 use crate::client::preferred::PreferredLeaders;
 use crate::driver::scrub::ScrubPace;
@@ -14,7 +14,7 @@ use crate::machine::StateMachine;
 use crate::machine::checkpoint::StoreOwner;
 use crate::machine::first_state::FirstState;
 use crate::machine::pending::Stamper;
-use crate::machine::replaced_state::ReplacedState;
+use crate::node::origin::DirectoryPast;
 use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
@@ -62,9 +62,11 @@ pub struct Builder {
     pub(crate) may_lack_stamp: bool,
     pub(crate) verify: Verify,
     pub(super) first_state: FirstState,
+    /// See [`Builder::found_after`].
+    pub(super) after: EntryId,
     /// The owner of a durable machine's store, once the directory is open.
     pub(super) owner: Option<StoreOwner>,
-    pub(super) replaced: Option<ReplacedState>,
+    pub(super) past: Option<DirectoryPast>,
 }
 
 /// An election timeout that disks and networks within one site meet easily.
@@ -99,9 +101,10 @@ impl Builder {
             stamper: None,
             may_lack_stamp: false,
             verify: Verify::Off,
-            first_state: FirstState::UnownedStore,
+            first_state: FirstState::Unowned,
+            after: EntryId::ZERO,
             owner: None,
-            replaced: None,
+            past: None,
         }
     }
 

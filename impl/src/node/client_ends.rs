@@ -124,7 +124,8 @@ impl ClientEnds {
         raise_level::start(&handle);
         typed_first_state::start(&handle);
         comparing::start(&handle);
-        membership::serve(&handle, Duration::from_nanos(driver.protocol.params.election_timeout.0));
+        let election_timeout = Duration::from_nanos(driver.protocol.params.election_timeout.0);
+        membership::serve(&handle, election_timeout, driver.upkeep.founders.clone());
         handle
     }
 

@@ -1,4 +1,4 @@
-//! Founds a cluster that begins with data: from an export, or from what the state machine already holds.
+//! Creates the directory of a new node, and stores its first state: an export, or what the state machine holds.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -9,10 +9,11 @@ use tracing::info;
 use super::StartError;
 use super::builder::Builder;
 use super::open::{NodeError, on_a_thread};
-use crate::disk::first_snapshot::{self, FirstSnapshot};
+use crate::disk::first_snapshot::{self, Beginning, FirstSnapshot};
+use crate::disk::origin::Origin;
 use crate::disk::{DiskOptions, DiskStorage, OpenError};
 use crate::machine::StateMachine;
-use crate::machine::first_state::{FirstState, FirstStateError};
+use crate::machine::first_state::{FirstState, FirstStateError, FirstStateWish};
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions::Sessions;
 use crate::peers::files::REGISTER;
@@ -21,11 +22,14 @@ use crate::storage::Storage;
 
 impl Builder {
     /// Lets a new cluster begin with the state in this file, which [`Handle::export`](crate::Handle::export)
-    /// has written. Give every founder a copy of the same file and an empty machine, and give the cluster a
-    /// new name. Founders with different states refuse each other. Members that join later need no file.
+    /// has written. Give every founder a copy of the same file, a new directory and an empty machine, and give the
+    /// cluster a new name. Founders with different states refuse each other. Members that join later need no file.
     ///
-    /// Like [`Begin::Found`](crate::Begin::Found), this counts only when [`Builder::open`] finds an empty
-    /// directory. The new cluster has no sessions. Its entries continue after the export's last one.
+    /// The call can stay in your program, because a restart continues with the restored directory. A directory
+    /// that has begun with another state is refused.
+    ///
+    /// The new cluster has no sessions. Its indices and terms begin far above the export's, so that it repeats none
+    /// that the old cluster has used since.
     #[must_use]
     pub fn found_from_export(self, file: impl Into<PathBuf>) -> Builder {
         Builder { first_state: FirstState::Export(file.into()), ..self }
@@ -39,58 +43,110 @@ impl Builder {
     /// node. Pass a copy, because that node can no longer use the store afterwards. The store lacks the writes
     /// that only the node's log has: [`Salvage`](crate::Salvage) adds them.
     ///
-    /// Like [`Begin::Found`](crate::Begin::Found), this counts only when the directory is empty.
+    /// As with [`Builder::found_from_export`], the call can stay in your program, and indices and terms begin high.
     #[must_use]
     pub fn found_from_machine(self) -> Builder {
         Builder { first_state: FirstState::Machine, ..self }
     }
 
-    /// Creates a founder's directory, if its cluster may begin with data. Returns the machine again, and the
-    /// length of its state.
+    /// Lets a new cluster begin far above this entry of the cluster that it replaces. Give all founders the same
+    /// entry. Without [`Builder::found_from_export`], this call includes [`Builder::found_from_machine`].
+    ///
+    /// An export, a store and a typed value know their last entry. So you need this only for another salvaged
+    /// machine, or to restore one export a second time.
+    #[must_use]
+    pub fn found_after(mut self, last: EntryId) -> Builder {
+        if self.first_state == FirstState::Unowned {
+            self.first_state = FirstState::Machine;
+        }
+        Builder { after: last, ..self }
+    }
+
+    /// Creates the directory of a new node for [`Builder::start`], and stores its first state. Returns the machine
+    /// again. Then open the directory with [`DiskStorage::open`], as at every later start.
+    ///
+    /// **Call this once for each node id, from a command of its own, and never because a directory is empty.** An
+    /// empty directory may be that of a node whose disk was lost, and which has forgotten its votes.
+    ///
+    /// # Errors
+    /// The directory exists already, it cannot be written, or the machine cannot write its snapshot.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    pub async fn create_directory<M: StateMachine>(
+        &self,
+        directory: impl AsRef<Path>,
+        options: DiskOptions,
+        machine: M,
+    ) -> Result<M, NodeError> {
+        let directory = directory.as_ref();
+        if DiskStorage::is_at(directory) {
+            return Err(NodeError::AlreadyThere(directory.to_path_buf()));
+        }
+
+        let mut builder = self.clone();
+        builder.adopt_level(&machine);
+        builder.create_with_state(directory, options, machine, true).await
+    }
+
+    /// Creates a new node's directory if the machine may hold data, or `in_any_case`. Returns the machine again.
     pub(super) async fn create_with_state<M: StateMachine>(
         &self,
         directory: &Path,
         options: DiskOptions,
-        mut machine: M,
-    ) -> Result<(M, Option<u64>), NodeError> {
-        let source = self.first_state.clone();
-        if source == FirstState::UnownedStore && machine.durable_state().is_none() {
-            // Before the directory exists, so that the corrected program can still found the cluster.
-            if let Some(typed) = machine.typed_parts() {
-                typed.check_unused().map_err(|why| explain(FirstStateError::Machine(why)))?;
-            }
-            return Ok((machine, None));
+        machine: M,
+        in_any_case: bool,
+    ) -> Result<M, NodeError> {
+        let is_founder = options.configuration.is_member(self.id);
+        let wish = FirstStateWish {
+            source: if is_founder { self.first_state.clone() } else { FirstState::Unowned },
+            after: self.after,
+            has_snapshots: self.has_snapshots(),
+        };
+        let known = ClusterLevel::known(self.level);
+        let mut machine = Sessions::new(machine, self.limits.sessions).knowing(known);
+
+        let has_state = wish.source != FirstState::Unowned || machine.may_hide_data();
+        // Before the directory exists, so that the corrected program can still found the cluster.
+        if !has_state && let Some(typed) = machine.typed_parts() {
+            typed.check_unused().map_err(|why| explain(FirstStateError::Machine(why)))?;
+        }
+        if !has_state && !in_any_case {
+            return Ok(machine.into_machine());
         }
 
         // The store must stay as it is if the node cannot start.
         self.validate()?;
-        let known = ClusterLevel::known(self.level);
-        let mut machine = Sessions::new(machine, self.limits.sessions).knowing(known);
-        let node = self.id;
         let directory = directory.to_path_buf();
-
         on_a_thread(move || {
-            let mut bytes = None;
             first_snapshot::create(&directory, options, |own, out: &mut dyn Write| {
-                let first = machine.write_first_state(&source, own, out).map_err(explain)?;
-                if let Some(first) = &first {
-                    bytes = Some(first.bytes);
-                    log_first_state(node, first);
+                let beginning = if !has_state {
+                    Beginning::without_state(Origin::Blank)
+                } else if is_founder {
+                    machine.write_first_state(&wish, own, out).map_err(explain)?
+                } else {
+                    Beginning::without_state(machine.origin_of_joiner(wish.has_snapshots))
+                };
+                if let Some(first) = &beginning.snapshot {
+                    log_first_state(own.node, first);
                 }
-                Ok::<_, NodeError>(first)
+                Ok::<_, NodeError>(beginning)
             })?;
-            Ok((machine.into_machine(), bytes))
+            Ok(machine.into_machine())
         })
         .await
     }
 
-    /// Lets a durable founder take part in the choice of the first state, also on a directory of an earlier release.
-    /// `bytes` is the length of its state, if this start has read it. Returns the machine again.
+    pub(super) fn has_snapshots(&self) -> bool {
+        self.limits.entries_per_snapshot != u64::MAX
+    }
+
+    /// Lets a durable founder take part in the choice of the first state, although it did not when its directory
+    /// was created. Returns the machine again.
     pub(super) async fn open_choice<M: StateMachine>(
         &self,
         storage: &DiskStorage,
         machine: M,
-        bytes: Option<u64>,
     ) -> Result<M, NodeError> {
         let mut machine = Sessions::new(machine, self.limits.sessions);
         if !self.must_open_choice(storage, &mut machine) {
@@ -101,11 +157,7 @@ impl Builder {
         let last = storage.recovered().log.base();
         let path = storage.path().join(REGISTER);
         on_a_thread(move || {
-            let bytes = match bytes {
-                Some(bytes) => bytes,
-                None if last == EntryId::ZERO => 0,
-                None => length_of_state(&machine, last)?,
-            };
+            let bytes = if last == EntryId::ZERO { 0 } else { length_of_state(&machine, last)? };
 
             let noted = register.choose(ChoiceEvent::Measured(StateExtent { last, bytes }));
             noted.map_err(|error| OpenError::Io {
@@ -126,7 +178,7 @@ impl Builder {
     ) -> bool {
         let register = storage.register();
         let is_due = !register.missing_founders().is_empty() && !register.choice().is_open();
-        let is_own_store = self.first_state == FirstState::UnownedStore;
+        let is_own_store = self.first_state == FirstState::Unowned;
         if !(is_due && is_own_store && machine.has_varying_snapshots()) {
             return false;
         }
@@ -135,24 +187,6 @@ impl Builder {
         let is_from_export =
             last != EntryId::ZERO && storage.state(last).is_some_and(|it| !it.bytes.is_stub());
         !is_from_export
-    }
-
-    /// Forgets the first state, which the directory has or does not need.
-    pub(super) fn end_founding(&mut self, is_new: bool) {
-        let source = std::mem::replace(&mut self.first_state, FirstState::UnownedStore);
-        if !is_new && source != FirstState::UnownedStore {
-            info!(node = %self.id, "the node continues with its directory: a first state counts only for an empty one");
-        }
-    }
-
-    /// Only a directory can begin with a state, so [`Builder::start`] would drop that state in silence.
-    pub(super) fn refuse_first_state(&self) -> Result<(), StartError> {
-        if self.first_state == FirstState::UnownedStore {
-            return Ok(());
-        }
-
-        let why = "only `Builder::open` founds a cluster from a state".to_owned();
-        Err(StartError::NotRestored { last: EntryId::default(), why })
     }
 }
 

@@ -5,11 +5,13 @@ mod client_ends;
 mod first_state;
 mod machine_checks;
 pub(crate) mod open;
+mod origin;
 mod parts;
 pub(crate) mod salvage;
 mod settings;
 
 use std::any::Any;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_spec::{EntryId, Index, Log, Node, ParamsError, ReadView};
@@ -29,7 +31,6 @@ use crate::machine::apply::Applier;
 use crate::machine::checkpoint::{StoreOwner, StoreStage};
 use crate::machine::comparison::standing::SharedStanding;
 use crate::machine::level::ClusterLevel;
-use crate::machine::replaced_state::ReplacedState;
 use crate::machine::resume_error::ResumeError;
 use crate::machine::sessions::Sessions;
 use crate::node::builder::Builder;
@@ -63,6 +64,29 @@ pub enum StartError {
          would stand still: call `Builder::stamp`"
     )]
     NoStamp,
+    /// The program names a first state, but the directory has begun with another one.
+    #[error(
+        "{} already holds data of a cluster that did not begin with this first state. Keep the \
+         directory. To restore that state, found a cluster with a new name on new directories. To \
+         continue with this one, remove the call of `found_from_export` or `found_from_machine`",
+        .0.display()
+    )]
+    OtherFirstState(PathBuf),
+    /// The directory is empty, and the transport cannot tell whether this node had another one.
+    #[error(
+        "{} has no vote and no entry, so this node may have lost its disk. Check the path and the \
+         mount. {REPLACE}. {RECOVER}. Only if this id has never been used, call \
+         `Builder::create_directory` once",
+        .0.display()
+    )]
+    NotCreated(PathBuf),
+    /// The founders have a first state, and the transport has no letters with which they could agree on it.
+    #[error(
+        "the founders cannot compare their first states, because the transport carries no letters. \
+         Let it carry them. Or begin again on new directories, either with one founder that adds the \
+         others, or with a machine whose `is_blank` is true"
+    )]
+    NeedsLetters,
     /// The log begins with a snapshot, but the storage does not have that snapshot.
     #[error(
         "the snapshot up to entry {} is missing. Keep the directory, and check its disk and its \
@@ -132,6 +156,8 @@ impl Builder {
     /// # Errors
     /// * [`StartError::Params`] if [`Params::validate`](quorate_spec::Params::validate) fails.
     /// * [`StartError::Limits`] if [`Limits::validate`](crate::Limits::validate) fails.
+    /// * [`StartError::NotCreated`] for an empty [`DiskStorage`](crate::disk::DiskStorage) with a transport of your
+    ///   own. A new node needs [`Builder::create_directory`] first.
     /// * [`StartError::ClockStops`] if the clock is unsuitable for a lease.
     /// * [`StartError::WrongStore`] and [`StartError::OtherType`] if the stored state is not this node's or this type's.
     /// * [`StartError::NoStamp`] if the state machine needs a stamp, and gets none.
@@ -158,12 +184,11 @@ impl Builder {
         wire: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
-        self.refuse_first_state()?;
         self.check_machine(&machine, &storage)?;
 
         let disk: Option<&DiskStorage> = (&storage as &dyn Any).downcast_ref();
         self.directory = disk.map(|disk| disk.path().to_owned());
-        self.replaced = disk.and_then(ReplacedState::of);
+        self.past = self.examine(disk, &wire)?;
         self.owner =
             disk.map(|disk| StoreOwner { directory: disk.identity(), stage: StoreStage::Running });
         self.adopt_level(&machine);
@@ -243,7 +268,16 @@ impl Builder {
             .knowing(ClusterLevel::known(self.level))
             .comparing(SharedStanding::new(self.compares.then_some(self.id), self.directory.take()))
             .owned_by(self.owner)
-            .saving_to(self.replaced.take());
+            .saving_to(self.past.as_ref().map(|past| past.replaced.clone()));
+        if let Some(past) = &self.past
+            && node.log().base() == EntryId::ZERO
+        {
+            let settled = sessions.settle_first_state(past.origin, self.has_snapshots());
+            settled.map_err(|it| StartError::NotRestored {
+                last: EntryId::ZERO,
+                why: it.to_string(),
+            })?;
+        }
         let resumed = resume(&mut sessions, node.log(), storage);
 
         // Only the attempt to restore the snapshot finds its damage.
@@ -252,12 +286,21 @@ impl Builder {
             storage.state(base).is_some_and(|state| state.bytes.damage().is_reported());
         if is_damaged {
             accept_lost_snapshot(resumed.err(), node, storage, has_letters)?;
-            return Ok(ResumedMachine { sessions, last: EntryId::ZERO, lost: Some(base) });
+            let lost = Some(base);
+            return Ok(ResumedMachine {
+                sessions,
+                last: EntryId::ZERO,
+                lost,
+                refuses_entry_1: false,
+            });
         }
 
         let last = resumed?;
-        let lost = if sessions.awaited_replacement().is_some() { Some(base) } else { None };
-        Ok(ResumedMachine { sessions, last, lost })
+        let awaited = sessions.awaited_replacement();
+        let refuses_entry_1 =
+            awaited.is_some_and(|it| it.has_joined()) && node.log().last() == base;
+        let lost = if awaited.is_some() && !refuses_entry_1 { Some(base) } else { None };
+        Ok(ResumedMachine { sessions, last, lost, refuses_entry_1 })
     }
 }
 

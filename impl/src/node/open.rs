@@ -60,7 +60,7 @@ pub enum Begin {
     /// each other. Until then the node sees no leader, and [`TransportStatus::missing_founders`]
     /// names the founders that it waits for.
     ///
-    /// The cluster begins empty, or with the data in the stores of [durable](crate::DurableState) machines.
+    /// The cluster begins with the data that the founders' state machines hold.
     /// [`Builder::found_from_export`] and [`Builder::found_from_machine`] choose another first state.
     ///
     /// [`TransportStatus::missing_founders`]: crate::tcp::TransportStatus::missing_founders
@@ -121,6 +121,13 @@ pub enum NodeError {
         .0.display()
     )]
     NothingThere(PathBuf),
+    /// [`Builder::create_directory`] has found the directory of a node.
+    #[error(
+        "{} already contains a node. Create a directory only once, and start the node without this \
+         call from then on",
+        .0.display()
+    )]
+    AlreadyThere(PathBuf),
     /// The node should continue, but its first start was interrupted.
     #[error(
         "the first start of the node in {} was interrupted, so there is nothing to resume: start \
@@ -246,7 +253,6 @@ impl Builder {
         // opened first: if another process uses both, the error should name the directory.
         let listening = if is_new { Some(self.listen(&site).await?) } else { None };
         let (storage, machine) = self.open_directory(&site, is_new, members, machine).await?;
-        self.end_founding(is_new);
 
         match self.start_network(site, listening, &storage).await {
             Ok((network, wire)) => self.start_over_tcp(storage, network, wire, machine).await,
@@ -284,10 +290,9 @@ impl Builder {
         let mut options = DiskOptions::new(site.cluster.number(), self.id, members);
         options.recent_bytes = self.recent_bytes.unwrap_or(options.recent_bytes);
 
-        let mut state_bytes = None;
-        if is_new && matches!(site.begin, Begin::Found(_)) {
-            (machine, state_bytes) =
-                self.create_with_state(&site.directory, options.clone(), machine).await?;
+        if is_new {
+            machine =
+                self.create_with_state(&site.directory, options.clone(), machine, false).await?;
         }
 
         let storage = open_storage(site, options).await?;
@@ -296,8 +301,11 @@ impl Builder {
         }
 
         let prepared = async {
+            let machine = self.open_choice(&storage, machine).await?;
+            let founds = matches!(&site.begin, Begin::Found(ids) if ids.contains(&self.id));
+            self.check_source(&storage, founds)?;
             self.reconcile(&storage).await?;
-            self.open_choice(&storage, machine, state_bytes).await
+            Ok::<_, NodeError>(machine)
         };
         match prepared.await {
             Ok(machine) => Ok((storage, machine)),

@@ -56,6 +56,8 @@ pub(super) struct ResumedMachine<M> {
     pub(super) last: EntryId,
     /// The last entry of the node's snapshot, if a peer has to replace that snapshot.
     pub(super) lost: Option<EntryId>,
+    /// The node joins with a machine that may hold data, so it must begin with a peer's snapshot.
+    pub(super) refuses_entry_1: bool,
 }
 
 /// A node that has recovered, and of which nothing runs yet.
@@ -64,6 +66,7 @@ pub(super) struct NodeParts {
     started: StartedProtocol,
     /// See [`ResumedMachine::lost`].
     lost: Option<EntryId>,
+    refuses_entry_1: bool,
     budget: Arc<LogBudget>,
     storage: Box<dyn AnyStorage>,
     transport: Arc<dyn Transport>,
@@ -127,6 +130,7 @@ impl NodeParts {
             settings,
             started,
             lost: machine.lost,
+            refuses_entry_1: machine.refuses_entry_1,
             budget,
             storage,
             transport: Arc::clone(transport),
@@ -197,10 +201,12 @@ impl NodeParts {
         delivery: ApplyQueue,
         control: mpsc::WeakSender<Control>,
     ) -> Driver<H> {
-        let Builder { id, limits, clock, scrub, .. } = self.settings;
+        let Builder { id, limits, clock, scrub, past, .. } = self.settings;
         let StartedProtocol { protocol, node, random, now } = self.started;
         let metrics = &self.observer.metrics;
-        let upkeep = Upkeep::new(self.storage.chunks(), control, scrub, self.lost, metrics);
+        let mut upkeep = Upkeep::new(self.storage.chunks(), control, scrub, self.lost, metrics);
+        upkeep.founders = past.and_then(|past| past.founders);
+        upkeep.refuses_entry_1 = self.refuses_entry_1;
         let outbox =
             PacketOutbox::new(id, self.transport, limits.held_limit(), metrics.dropped.clone());
         // Tells this run of the node from its earlier ones.

@@ -153,6 +153,9 @@ impl Salvage {
             damage => damage.map(|damage| describe(damage, done)),
         };
         machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
+        if let Some(typed) = machine.typed_parts() {
+            typed.set_salvaged(done);
+        }
         let Remains { is_old_copy, directories, .. } = remains;
         Ok(Salvaged { last: done, damage, is_old_copy, directories })
     }

@@ -18,7 +18,7 @@
 //!
 //! If the cluster begins with a state, the same list also means the same state. The fingerprint in the
 //! handshake then covers both, so it needs no new frame, and older releases refuse such a founder too.
-//! Durable founders whose snapshots differ first choose one of them: see `first_state`.
+//! Founders whose snapshots differ first choose one of them: see `first_state`.
 //!
 //! Notes are durable before another node hears of them, and so is the end of the founding. A crash
 //! loses confirmations, which the node asks for again.
@@ -43,7 +43,7 @@ use std::num::NonZeroU16;
 use quorate_spec::NodeId;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::first_state::{ChoiceEvent, StateChoice};
+use super::first_state::{ChoiceEvent, StateChoice, StateOffer, median};
 use super::register::DirectoryId;
 
 /// What a node knows about another node with this directory.
@@ -67,6 +67,8 @@ pub(crate) struct PeerRecords {
     /// The founders that have not confirmed this node. It takes part once there are none.
     pub(super) missing: BTreeSet<NodeId>,
     pub(super) state: StateChoice,
+    /// The latest offer of each missing founder. A restart forgets them.
+    pub(super) offers: BTreeMap<NodeId, StateOffer>,
 }
 
 /// What changes the records.
@@ -78,6 +80,8 @@ pub(crate) enum FoundingEvent {
     Adopted(NodeId, Option<DirectoryId>),
     /// A founder with this fingerprint has noted this node's directory.
     Confirmed(NodeId, Option<NonZeroU16>),
+    /// A founder with the same list has another state.
+    Offered(NodeId, StateOffer),
     Choice(ChoiceEvent),
 }
 
@@ -85,7 +89,7 @@ impl PeerRecords {
     /// The notes of a node on an empty directory.
     pub(super) fn fresh(own: NodeId, founders: BTreeSet<NodeId>) -> PeerRecords {
         let missing = founders.iter().copied().filter(|id| *id != own).collect();
-        PeerRecords { met: BTreeMap::new(), founders, missing, state: StateChoice::default() }
+        PeerRecords { founders, missing, ..PeerRecords::default() }
     }
 
     /// The notes of the node `own` after this event.
@@ -98,12 +102,19 @@ impl PeerRecords {
                 next.missing.remove(&id);
             }
             FoundingEvent::Confirmed(..) => {}
+            FoundingEvent::Offered(id, offer) => _ = next.offers.insert(id, offer),
             FoundingEvent::Choice(event) => next.state = self.state.step(event),
+        }
+
+        next.offers.retain(|id, _| next.missing.contains(id));
+        if let Some(offer) = next.all_offers().and_then(median) {
+            next.state = next.state.step(ChoiceEvent::Chosen(offer));
         }
 
         // A confirmation counts only for the state with which it was given.
         if next.state.digest != self.state.digest {
             next.missing = PeerRecords::fresh(own, self.founders.clone()).missing;
+            next.offers.clear();
         }
         if next.missing.is_empty() {
             next.state = next.state.step(ChoiceEvent::Founded);
@@ -113,6 +124,15 @@ impl PeerRecords {
 
     pub(super) fn directories(&self) -> impl Iterator<Item = (NodeId, DirectoryId)> {
         self.met.iter().filter_map(|(id, directory)| Some((*id, (*directory)?)))
+    }
+
+    /// The offer of each founder, once all are known. A founder that has confirmed this one has the same state.
+    fn all_offers(&self) -> Option<Vec<StateOffer>> {
+        let own = self.state.offer()?;
+        let offer_of = |id: &NodeId| {
+            if self.missing.contains(id) { self.offers.get(id).copied() } else { Some(own) }
+        };
+        self.founders.iter().map(offer_of).collect()
     }
 
     /// Compares the node's directory with the first one.

@@ -21,6 +21,7 @@ mod agreement;
 pub(crate) mod book;
 pub(crate) mod files;
 pub(crate) mod first_state;
+pub(crate) mod founder_letter;
 pub(crate) mod founding;
 mod history;
 pub(crate) mod introduction;

@@ -29,6 +29,7 @@ use thiserror::Error;
 
 use super::files::{REGISTER, SETTINGS, SaveError, SaveFile, SavedTexts, sealed};
 use super::first_state::{ChoiceEvent, StateChoice, StateExtent, StateOffer};
+use super::founder_letter::FounderLetter;
 use super::founding::{DirectoryMatch, FoundingEvent, PeerRecords};
 use super::settings::Settings;
 
@@ -118,15 +119,19 @@ impl Register {
         print(directory, &PeerRecords::fresh(node, founders))
     }
 
-    /// Like [`Register::fresh`], for founders that begin with the state that has this digest.
+    /// Like [`Register::fresh`], for founders that begin with the state that has this digest. `open` describes a
+    /// state that another founder's may replace.
     pub(crate) fn fresh_with_state(
         node: NodeId,
         directory: u64,
         founders: BTreeSet<NodeId>,
-        state: u64,
+        digest: Option<u64>,
+        open: Option<StateExtent>,
     ) -> String {
-        let state = StateChoice { digest: Some(state), ..StateChoice::default() };
-        print(directory, &PeerRecords { state, ..PeerRecords::fresh(node, founders) })
+        let fresh = PeerRecords::fresh(node, founders);
+        let open = open.filter(|_| !fresh.missing.is_empty());
+        let state = StateChoice { digest, open, is_borrowed: false };
+        print(directory, &PeerRecords { state, ..fresh })
     }
 
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
@@ -284,6 +289,27 @@ impl Register {
     /// `None` unless these bytes are the offer of a founder with the same list.
     pub(crate) fn read_offer(&self, sent: &[u8]) -> Option<StateOffer> {
         StateOffer::parse(sent, &self.notes().founders)
+    }
+
+    /// What this founder tells another one, on a transport without the built-in handshake.
+    pub(crate) fn letter(&self) -> FounderLetter {
+        self.notes().letter(self.0.node.unwrap_or_default(), DirectoryId::number(self.0.own))
+    }
+
+    /// Notes what another founder has told this one, and waits for the disk. The error says what to do.
+    pub(crate) fn hear(&self, from: NodeId, letter: &FounderLetter) -> Result<(), String> {
+        let own = (self.0.node.unwrap_or_default(), DirectoryId::number(self.0.own));
+        let events = self.notes().hear(own, from, letter).map_err(|discord| discord.to_string())?;
+        let noted = events.into_iter().try_for_each(|event| self.step(event).map(drop));
+        noted.map_err(|error| error.to_string())
+    }
+
+    /// Ends the founding of a node that cannot ask the other founders.
+    pub(crate) fn begin_unconfirmed(&self) -> Result<(), NotNoted> {
+        let notes = self.notes();
+        let confirm =
+            |id: &NodeId| self.step(FoundingEvent::Confirmed(*id, notes.fingerprint(*id)));
+        notes.missing.iter().try_for_each(|id| confirm(id).map(drop))
     }
 
     /// Changes the records, first on disk and then in memory. Returns whether the file has changed.

@@ -13,14 +13,14 @@ use super::identity::Identity;
 use super::peer_verification::{Greeter, note, take_begun};
 use super::shared::{Stream, TransportState};
 use crate::peers::DirectoryId;
-use crate::peers::first_state::{ChoiceEvent, StateOffer};
-use crate::peers::founding::DirectoryMatch;
+use crate::peers::first_state::StateOffer;
+use crate::peers::founding::{DirectoryMatch, FoundingEvent};
 
 /// How often the log names the missing founders.
 const REMINDER: Duration = Duration::from_secs(30);
 
-/// Reads the offer that may follow a refusal of this node's fingerprint. Returns whether this node has borrowed
-/// the peer's state.
+/// Reads the offer that may follow a refusal of this node's fingerprint. Returns whether the two founders can still
+/// agree on a state.
 pub(crate) async fn takes_offer(
     shared: &TransportState,
     peer: &Identity,
@@ -39,15 +39,15 @@ pub(crate) async fn takes_offer(
     }
     let Some(offer) = register.read_offer(&sent) else { return Ok(false) };
 
-    let is_taken =
-        note(shared, move |register| register.choose(ChoiceEvent::Offered(offer))).await?;
+    let offered = FoundingEvent::Offered(peer.id, offer);
+    let is_taken = note(shared, move |register| register.step(offered)).await?;
     if is_taken {
         tracing::warn!(
-            node = %shared.me.id, peer = %peer.id,
-            "the snapshots of the founders differ, so this node will save its own data and begin with the peer's"
+            node = %shared.me.id,
+            "the snapshots of the founders differ, so this node will save its own data and begin with another founder's"
         );
     }
-    Ok(is_taken)
+    Ok(register.choice().can_weigh(offer))
 }
 
 /// Follows a late founder's refusal, with the founders' directories and a checksum.

@@ -211,7 +211,7 @@ fn report_saved(node: NodeId, change: FoundingEvent) {
         FoundingEvent::Confirmed(..) => {
             tracing::info!(%node, "all founders have confirmed this node, and it now takes part in the cluster");
         }
-        FoundingEvent::Adopted(..) | FoundingEvent::Choice(_) => {}
+        FoundingEvent::Adopted(..) | FoundingEvent::Offered(..) | FoundingEvent::Choice(_) => {}
     }
 }
 

@@ -68,9 +68,8 @@ pub type Disconnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// may arrive twice, changed, or at another node. A packet with a snapshot may arrive later than
 /// others: it is long, and nothing should wait behind it.
 ///
-/// Only the built-in transport refuses an emptied node or an old copy, waits for all founders, and compares the
-/// settings of peers. With your own, **a node that returns under its id without its data can lose acknowledged
-/// writes**. `docs/embed/transport.md` lists your duties.
+/// Only the built-in transport refuses an old copy, and compares the settings of peers. With your own, a new node
+/// needs [`Builder::create_directory`](crate::Builder::create_directory). `docs/embed/transport.md` lists your duties.
 ///
 /// [`conformance`] checks a transport of your own.
 pub trait Transport: Send + Sync + 'static {

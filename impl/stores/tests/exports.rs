@@ -51,7 +51,8 @@ async fn an_export_under_load_founds_a_cluster_whose_later_members_get_all_of_it
         let file = old.path(if id == 3 { "missing" } else { "export" });
         founded.push(new.open_with(id, builder(id).found_from_export(file)).await);
     }
-    assert_eq!(founded[0].0.handle().status().await.expect("the node runs").base, last);
+    let base = founded[0].0.handle().status().await.expect("the node runs").base;
+    assert_eq!(base.index.0, last.index.0 + 1_000_000_000_000);
     propose(&founded[0].0, "new").await;
     add(&founded[0].0, &founded[2].0).await;
     let expected: Vec<_> = (0..count).map(|it| it.to_string()).chain(["new".to_owned()]).collect();
@@ -152,6 +153,10 @@ impl StateMachine for Scripted {
 
     fn restore(&mut self, _: &mut dyn Read) -> io::Result<()> {
         Ok(())
+    }
+
+    fn is_blank(&self) -> bool {
+        true
     }
 }
 

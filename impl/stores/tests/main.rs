@@ -3,9 +3,13 @@
 mod durable;
 mod exports;
 mod first_state;
+mod own_transport;
+mod plain_states;
+mod restores;
 mod sqlite;
 mod sqlite_schemas;
 mod store_owner;
+mod text_store;
 mod varying_snapshots;
 
 #[path = "../../tests/common/members.rs"]

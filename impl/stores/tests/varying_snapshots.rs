@@ -1,143 +1,9 @@
-//! Durable founders whose snapshots differ begin with one state, and save the others.
+//! Durable founders whose snapshots differ begin with one state, and save the others. A store that joins keeps
+//! no data of its own.
 
-use std::io::{self, Read, Write};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
-
-use quorate::{Command, DurableState, Response, StateMachine, TcpNode};
-
-use crate::first_state::{Place, add, read, refuse_each_other};
-use crate::rig::{Journal, builder, eventually, propose, soon};
-
-/// What a snapshot has in front of the data.
-#[derive(Clone, Copy, PartialEq, Debug, Default)]
-enum Header {
-    #[default]
-    Time,
-    Fixed(u64),
-}
-
-#[derive(Clone, Copy, PartialEq, Debug)]
-enum Failure {
-    Snapshot,
-    SnapshotPanics,
-    HalfRestore,
-    BeforeCommit,
-    AfterCommit,
-}
-
-#[derive(Default)]
-struct TextFile {
-    text: String,
-    committed: String,
-    checkpoint: Option<Vec<u8>>,
-    header: Header,
-    failure: Option<Failure>,
-    is_canonical: bool,
-}
-
-/// A store that appends each command to a text. Clones share the text.
-#[derive(Clone, Default)]
-struct TextStore(Arc<Mutex<TextFile>>);
-
-impl TextStore {
-    fn with(text: &str) -> TextStore {
-        let store = TextStore::default();
-        store.file().committed = text.to_owned();
-        store
-    }
-
-    fn file(&self) -> MutexGuard<'_, TextFile> {
-        self.0.lock().expect("no thread panics with the lock")
-    }
-
-    fn passes(&self, failure: Failure) -> io::Result<()> {
-        if self.file().failure == Some(failure) { Err(io::Error::other("planned")) } else { Ok(()) }
-    }
-
-    async fn open(&self, place: &Place, id: u64) -> TcpNode {
-        let committed = self.file().committed.clone();
-        self.file().text = committed;
-        place.try_open((id, builder(id)), self.clone()).await.expect("the node opens")
-    }
-}
-
-impl StateMachine for TextStore {
-    fn apply(&mut self, commands: &[Command<'_>]) -> Vec<Response> {
-        self.file().text.extend(commands.iter().map(|it| String::from_utf8_lossy(it.bytes)));
-        vec![Vec::new(); commands.len()]
-    }
-
-    fn snapshot(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static {
-        static TIME: AtomicU64 = AtomicU64::new(0);
-        self.passes(Failure::SnapshotPanics).expect("this store has snapshots");
-        let header = match self.file().header {
-            Header::Time => TIME.fetch_add(1, Ordering::Relaxed),
-            Header::Fixed(number) => number,
-        };
-        let (passed, text) = (self.passes(Failure::Snapshot), self.file().text.clone());
-        move |out| passed.and_then(|()| write!(out, "{header:08}{text}"))
-    }
-
-    fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
-        self.file().committed = "half".to_owned();
-        self.passes(Failure::HalfRestore)?;
-        self.file().text = io::read_to_string(state)?.split_off(8);
-        Ok(())
-    }
-
-    fn durable_state(&mut self) -> Option<&mut dyn DurableState> {
-        Some(self)
-    }
-}
-
-impl DurableState for TextStore {
-    fn checkpoint(&mut self) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.file().checkpoint.clone())
-    }
-
-    fn commit(&mut self, checkpoint: &[u8]) -> io::Result<()> {
-        self.passes(Failure::BeforeCommit)?;
-        let mut file = self.file();
-        (file.committed, file.checkpoint) = (file.text.clone(), Some(checkpoint.to_vec()));
-        drop(file);
-        self.passes(Failure::AfterCommit)
-    }
-
-    fn has_canonical_snapshots(&self) -> bool {
-        self.file().is_canonical
-    }
-}
-
-async fn open_all(place: &Place, stores: &[TextStore]) -> Vec<TcpNode> {
-    let mut nodes = Vec::new();
-    for (id, store) in (1..).zip(stores) {
-        nodes.push(store.open(place, id).await);
-    }
-    nodes
-}
-
-/// Starts the nodes, appends `+`, compares all stores with this text, and stops the nodes.
-async fn agree_on(text: &str, place: &Place, stores: &[TextStore]) {
-    let nodes = open_all(place, stores).await;
-    propose(&nodes[0], "+").await;
-    for (node, store) in nodes.iter().zip(stores) {
-        read(node).await;
-        assert_eq!(store.file().text, text, "node {}", node.handle().id());
-    }
-    for node in nodes {
-        node.shutdown().await;
-    }
-}
-
-/// The data that this founder has saved.
-async fn saved(place: &Place, id: u64) -> Option<String> {
-    let file = Some(place.path(id).join("replaced.export")).filter(|file| file.exists())?;
-    let (other, store) = (Place::new("other", 1), TextStore::default());
-    let node = other.try_open((1, builder(1).found_from_export(file)), store.clone()).await;
-    node.expect("the export is whole").shutdown().await;
-    Some(store.file().text.clone())
-}
+use crate::first_state::{Place, add, refuse_each_other};
+use crate::rig::{Journal, builder, eventually, metric, propose, soon};
+use crate::text_store::{Failure, Header, TextStore, agree_on, open_all, saved};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_whose_snapshots_have_the_time_or_their_id_found_a_cluster() {
@@ -155,21 +21,59 @@ async fn founders_whose_snapshots_have_the_time_or_their_id_found_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_longest_state_wins_and_each_other_one_is_saved() {
-    for texts in [["", "longest", "other"], ["longest", "other", "longest"], ["longest"; 3]] {
+async fn the_state_of_the_majority_wins_and_each_other_one_is_saved() {
+    for texts in [["older and longer", "today", "today"], ["today", "", "today"], ["today"; 3]] {
         let (place, stores) = (Place::new("shop", 3), texts.map(TextStore::with));
         stores.iter().for_each(|store| store.file().header = Header::Fixed(0));
-        agree_on("longest+", &place, &stores).await;
+        agree_on("today+", &place, &stores).await;
         for (id, text) in (1..).zip(texts) {
-            assert_eq!(
-                saved(&place, id).await.as_deref(),
-                Some(text).filter(|it| *it != "longest")
-            );
+            assert_eq!(saved(&place, id).await.as_deref(), Some(text).filter(|it| *it != "today"));
             let register =
                 std::fs::read_to_string(place.path(id).join("register")).expect("it exists");
             assert!(!register.contains("choosing") && !register.contains("borrowed"), "{register}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_data_of_the_majority_wins_although_no_two_snapshots_are_equal() {
+    let today = "today";
+    for texts in [vec![today, today, "older and longer"], vec!["old", today, today, "old", today]] {
+        let place = Place::new("shop", texts.len() as u64);
+        let stores: Vec<_> = texts.into_iter().map(TextStore::with).collect();
+        agree_on("today+", &place, &stores).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_without_bytes_has_no_say() {
+    let (place, stores) = (Place::new("shop", 3), ["", "", "data"].map(TextStore::with));
+    stores.iter().for_each(|store| store.file().header = Header::Lazy);
+    agree_on("data+", &place, &stores).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_that_joins_loses_its_stray_data_however_long_the_leader_takes_to_commit() {
+    let (place, stores) = (Place::new("shop", 1), ["", "stray", ""].map(TextStore::with));
+    stores[0].file().header = Header::Lazy;
+    let leader = stores[0].open(&place, 1).await;
+    propose(&leader, "+").await;
+
+    stores[0].file().failure = Some(Failure::CommitHangs);
+    let stray = stores[1].open(&place, 2).await;
+    let release = async {
+        let waits = || stray.handle().has_lost_snapshot().then_some(());
+        eventually("the node has got entry 1, and waits for a snapshot", waits).await;
+        stores[0].file().failure = None;
+    };
+    tokio::join!(add(&leader, &stray), release);
+    assert_eq!(stores[1].file().text, "+");
+    assert_eq!(saved(&place, 2).await.as_deref(), Some("stray"));
+
+    let empty = stores[2].open(&place, 3).await;
+    add(&leader, &empty).await;
+    assert_eq!(stores[2].file().text, "+");
+    assert_eq!(metric(&empty, "repairs_total"), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,13 +98,13 @@ async fn a_founder_that_fails_at_any_step_of_the_replacement_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founder_keeps_its_data_until_all_have_come_and_its_choice_across_a_restart() {
-    for (third, chosen) in [("", "longer+"), ("the longest", "the longest+")] {
+async fn a_founder_keeps_its_data_until_all_have_come() {
+    for (third, chosen) in [("", "own+"), ("the longest", "longer+")] {
         let (place, stores) =
             (Place::new("shop", 3), ["own", "longer", third].map(TextStore::with));
         let nodes = open_all(&place, &stores[..2]).await;
-        let missing = || nodes[0].network().status().missing_founders.len();
-        eventually("two founders agree", || (missing() == 1).then_some(())).await;
+        let has_met = || (nodes[1].network().status().turned_away > 2).then_some(());
+        eventually("two founders have compared their states", has_met).await;
         nodes[0].handle().campaign().await.expect("a founder may ask at once");
         for node in nodes {
             node.shutdown().await;
@@ -251,12 +155,15 @@ async fn founders_that_name_their_machines_as_the_first_state_must_have_the_same
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_store_that_cannot_write_a_snapshot_founds_a_cluster() {
+async fn a_store_that_cannot_write_a_snapshot_founds_nothing_unless_a_commit_helps() {
     for failure in [Failure::Snapshot, Failure::SnapshotPanics] {
-        let (place, stores) = (Place::new("shop", 2), [""; 2].map(TextStore::with));
-        stores.iter().for_each(|store| store.file().failure = Some(failure));
-        let strict = place.try_open((1, builder(1).found_from_machine()), stores[0].clone()).await;
-        strict.expect_err("the program has said that the store has data");
-        agree_on("+", &place, &stores).await;
+        let (place, stores) = (Place::new("shop", 2), ["data"; 2].map(TextStore::with));
+        stores[0].file().failure = Some(failure);
+        let refused = place.try_open((1, builder(1)), stores[0].reopened()).await;
+        let error = refused.expect_err("the others would lack its data").to_string();
+        assert!(error.contains("first state cannot be stored"), "{error}");
+
+        stores.iter().for_each(|it| it.file().failure = Some(Failure::SnapshotBeforeCommit));
+        agree_on("data+", &place, &stores).await;
     }
 }

@@ -137,8 +137,13 @@ async fn a_node_keeps_replicating_while_its_state_machine_waits_for_the_disk() {
 
 /// The only voter, on a real directory. Its clock stops once the node may lead, so the node stays
 /// the leader however slow the disk is.
-fn start(folder: &std::path::Path, recent_bytes: usize, machine: Recorder) -> RunningNode {
+async fn start(folder: &std::path::Path, recent_bytes: usize, machine: Recorder) -> RunningNode {
     let options = DiskOptions::new(7, ME, Configuration::of([ME]));
+    if !folder.exists() {
+        let builder = Builder::new(ME);
+        let created = builder.create_directory(folder, options.clone(), Recorder::default());
+        created.await.expect("the directory is new");
+    }
     let storage = DiskStorage::open(folder, DiskOptions { recent_bytes, ..options });
     let wire = Network::new(7).attach(ME, 16);
     let limits = Limits { entries_per_fetch: 50, bytes_per_fetch: 4000, ..Limits::default() };
@@ -153,7 +158,7 @@ fn start(folder: &std::path::Path, recent_bytes: usize, machine: Recorder) -> Ru
 async fn a_restarted_node_applies_its_whole_log_in_order() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let path = folder.path().join("node");
-    let (node, mut proposed) = (start(&path, 0, Recorder::default()), Vec::new());
+    let (node, mut proposed) = (start(&path, 0, Recorder::default()).await, Vec::new());
     eventually("the node leads", async || node.handle().view().leader).await;
     for first in (0..1000).step_by(100) {
         let mut together = JoinSet::new();
@@ -170,7 +175,7 @@ async fn a_restarted_node_applies_its_whole_log_in_order() {
     node.shutdown().await;
     for recent_bytes in [0, 5000] {
         let machine = Recorder::default();
-        let node = start(&path, recent_bytes, machine.clone());
+        let node = start(&path, recent_bytes, machine.clone()).await;
         let all = || (machine.applied().len() == 1000).then_some(());
         eventually("the node has applied all commands", async || all()).await;
         assert_eq!(machine.applied(), proposed);

@@ -50,7 +50,9 @@ async fn join_during(mebibytes: u64, settings: fn(Builder) -> Builder) -> (u64, 
     let _heard = tracing::subscriber::set_default(warnings.clone());
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let options = DiskOptions::new(7, LEADER, Configuration::of([LEADER]));
-    let storage = DiskStorage::open(folder.path(), options).expect("the directory is new");
+    let builder = Builder::new(LEADER);
+    builder.create_directory(folder.path(), options.clone(), NoState).await.expect("it is new");
+    let storage = DiskStorage::open(folder.path(), options).expect("the directory is closed");
     let network = Network::new(7);
     let wire = network.attach(LEADER, 1024);
     let link = Arc::new(SlowLink {

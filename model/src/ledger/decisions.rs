@@ -46,5 +46,5 @@ The [glossary](docs/reference/glossary.md) defines *old copy*, *evidence* and *t
 | whether a log ends in a torn write or is damaged; whether a durable store fits its log | `disk`, `machine/durable.rs` |
 
 The key-value server's clock, its validation of scripts, its check before it removes the leader, and `quorate may-stop` are only tested too. Two further choices have small exhaustive searches of their own:
-the [first state](impl/src/peers/first_state/model.rs) of founders with durable state machines, and the [node that Sentinel names](server/src/admin/master_choice.rs).
+the [first state](impl/src/peers/first_state/model.rs) of founders whose snapshots differ, and the [node that Sentinel names](server/src/admin/master_choice.rs).
 ";

@@ -276,6 +276,10 @@ impl StateMachine for Store {
         Some(move |out: &mut dyn Write| digest::write(&data, out))
     }
 
+    fn is_blank(&self) -> bool {
+        self.now().is_new()
+    }
+
     fn restore(&mut self, state: &mut dyn Read) -> io::Result<()> {
         self.publish(snapshot::read(state)?);
         self.0.subscribers.close_all("this node has skipped entries by a snapshot");

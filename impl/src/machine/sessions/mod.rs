@@ -96,6 +96,8 @@ pub(crate) struct Sessions<M> {
     pub(super) owner: Option<StoreOwner>,
     pub(super) replaced: Option<ReplacedState>,
     pub(crate) standing: Arc<SharedStanding>,
+    /// No snapshot has the state before entry 1, so the next batch must bring one.
+    pub(super) owes_snapshot: bool,
     pub(super) machine: M,
 }
 
@@ -123,6 +125,7 @@ impl<M: StateMachine> Sessions<M> {
             owner: None,
             replaced: None,
             standing: Arc::default(),
+            owes_snapshot: false,
             machine,
         }
     }

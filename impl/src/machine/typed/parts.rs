@@ -3,8 +3,10 @@
 use std::any::Any;
 use std::fmt;
 use std::io::{self, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use quorate_spec::EntryId;
 
 use super::cbor::DecodeProgress;
 use super::digest::digest_of;
@@ -31,6 +33,8 @@ pub struct TypedParts {
 /// What a node and its typed machine tell each other.
 #[derive(Default)]
 pub(super) struct TypedFlags {
+    /// The last entry that a salvage has applied to the value.
+    salvaged: OnceLock<EntryId>,
     /// Release 5 may have written the next entries. False for a machine outside of a node.
     pub(super) beside_release_5: AtomicBool,
     /// A first state, a command or a snapshot has reached the value.
@@ -44,6 +48,14 @@ pub(super) struct TypedFlags {
 }
 
 impl TypedParts {
+    pub(crate) fn set_salvaged(&self, last: EntryId) {
+        self.value.flags().salvaged.get_or_init(|| last);
+    }
+
+    pub(crate) fn salvaged(&self) -> Option<EntryId> {
+        self.value.flags().salvaged.get().copied()
+    }
+
     /// For a start without a snapshot. The node would serve data that neither its disk nor its peers have.
     pub(crate) fn check_unused(self) -> Result<(), String> {
         let why = "this `TypedMachine` already holds data. Use a new one. To begin a new cluster with \

@@ -1,14 +1,17 @@
-//! Chooses the state with which a cluster begins, if the snapshots of its durable founders differ.
+//! Chooses the state with which a cluster begins, if the snapshots of its founders differ.
 //!
-//! Bytes cannot tell a timestamp from different data, so all founders begin with the longest snapshot.
+//! Bytes cannot tell a timestamp from different data, so the founders cannot refuse each other. They begin with the
+//! *median* snapshot, in the order of length and digest. If a majority has the same bytes, these are the median.
+//! If its bytes vary, the median is still one of its snapshots, unless another one's length lies among theirs.
 //!
-//! 1. A founder that refuses another one's fingerprint sends an *offer*, which describes its own snapshot.
-//! 2. A founder that gets a greater offer *borrows* that state: it takes over the digest, so the fingerprints
-//!    match and the rules of `founding.rs` go on. It offers nothing from then on.
+//! 1. A founder that refuses another one's fingerprint sends an *offer*, which describes its snapshot.
+//! 2. A founder that has heard all others *borrows* the median, unless that is its own state. It takes over the
+//!    digest, so the fingerprints match and the rules of `founding.rs` go on. It offers that state from then on.
 //! 3. A founder with a borrowed state runs like a node that has lost its snapshot. It saves its own data, and
 //!    restores a peer's snapshot (`machine/replaced_state.rs`).
 //!
-//! A founder's choice only rises, so the founder with the greatest offer keeps its data. `model.rs` checks this.
+//! An offer that changes to the median leaves the median in its place, so all founders choose alike. `model.rs`
+//! checks this.
 
 #[cfg(test)]
 mod model;
@@ -22,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_64;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct StateChoice {
     /// `None` if the cluster begins empty.
-    pub(super) digest: Option<u64>,
+    pub(crate) digest: Option<u64>,
     /// The extent of that state, while this founder would still take another one.
     pub(super) open: Option<StateExtent>,
     /// Whether the state is another founder's, and this node's machine has yet to restore it.
@@ -36,7 +39,7 @@ pub(crate) struct StateExtent {
     pub(crate) bytes: u64,
 }
 
-/// A state that a founder holds.
+/// A state that a founder holds or has borrowed. The offer of a log without a first snapshot does not count.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct StateOffer {
     extent: StateExtent,
@@ -48,8 +51,8 @@ pub(crate) struct StateOffer {
 pub(crate) enum ChoiceEvent {
     /// The founder's snapshot has this extent, and equal data may give other bytes.
     Measured(StateExtent),
-    /// Another founder holds this state.
-    Offered(StateOffer),
+    /// This is the median of all founders' offers.
+    Chosen(StateOffer),
     /// All founders have confirmed this one.
     Founded,
     /// The machine has restored and committed a peer's snapshot.
@@ -64,12 +67,14 @@ impl StateChoice {
             ChoiceEvent::Measured(extent) => {
                 StateChoice { open: self.open.or(Some(extent)), ..self }
             }
-            ChoiceEvent::Offered(offer) if self.prefers(offer) => StateChoice {
-                digest: Some(offer.digest),
-                open: Some(offer.extent),
-                is_borrowed: true,
-            },
-            ChoiceEvent::Offered(_) => self,
+            ChoiceEvent::Chosen(offer) if self.is_open() && self.digest != Some(offer.digest) => {
+                StateChoice {
+                    digest: Some(offer.digest),
+                    open: Some(offer.extent),
+                    is_borrowed: true,
+                }
+            }
+            ChoiceEvent::Chosen(_) => self,
             ChoiceEvent::Founded => StateChoice { open: None, ..self },
             ChoiceEvent::Restored => StateChoice { is_borrowed: false, ..self },
         }
@@ -80,26 +85,28 @@ impl StateChoice {
         self.open.is_some()
     }
 
-    pub(super) fn offer(self) -> Option<StateOffer> {
-        if self.is_borrowed {
-            return None;
-        }
-        Some(StateOffer { extent: self.open?, digest: self.digest? })
+    /// Whether this founder's state and the offered one may be the same data.
+    pub(crate) fn can_weigh(self, offer: StateOffer) -> bool {
+        self.offer().is_some_and(|own| median(vec![own, offer]).is_some())
     }
 
-    fn prefers(self, StateOffer { extent, digest }: StateOffer) -> bool {
-        let Some(own_extent) = self.open else { return false };
-        let Some(own_digest) = self.digest else { return true };
-
-        // States after different entries are different for certain.
-        let may_be_same_data = own_extent.last == extent.last;
-        let is_greater = (extent.bytes, digest) > (own_extent.bytes, own_digest);
-        may_be_same_data && digest != own_digest && is_greater
+    pub(super) fn offer(self) -> Option<StateOffer> {
+        Some(StateOffer { extent: self.open?, digest: self.digest.unwrap_or(0) })
     }
 }
 
-/// Begins an offer. Its last byte is the version.
-const FORMAT: u64 = u64::from_le_bytes(*b"QOFFER 1");
+/// The median of the offers, or the longer of two. `None` if the states are different for certain, because they
+/// end with different entries.
+pub(super) fn median(mut offers: Vec<StateOffer>) -> Option<StateOffer> {
+    offers.retain(|offer| offer.extent.last != EntryId::ZERO);
+    offers.sort_by_key(|offer| (offer.extent.bytes, offer.digest));
+
+    let median = *offers.get(offers.len() / 2)?;
+    offers.iter().all(|offer| offer.extent.last == median.extent.last).then_some(median)
+}
+
+/// Begins an offer. Its last byte is the version. A founder with version 1 would choose the longest state.
+const FORMAT: u64 = u64::from_le_bytes(*b"QOFFER 2");
 
 impl StateOffer {
     pub(crate) const LENGTH: usize = 48;
@@ -135,7 +142,7 @@ mod tests {
         let founders = [NodeId(6), NodeId(7)].into();
         let sent = offer.to_bytes(&founders);
         let covered =
-            [&b"QOFFER 1"[..], &[2, 3, 4, 5, 6, 7].map(u64::to_le_bytes).concat()].concat();
+            [&b"QOFFER 2"[..], &[2, 3, 4, 5, 6, 7].map(u64::to_le_bytes).concat()].concat();
         assert_eq!(sent, [&covered[..40], &xxh3_64(&covered).to_le_bytes()].concat());
         assert_eq!(StateOffer::parse(&sent, &founders), Some(offer));
         assert_eq!(StateOffer::parse(&sent, &[NodeId(6)].into()), None);

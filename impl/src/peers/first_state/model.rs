@@ -1,7 +1,8 @@
 //! Checks with Stateright how three founders choose their first state.
 //!
-//! The founders run [`PeerRecords::step`], and restart from the text of their register. They connect in any order,
-//! and one answer may be late. The model has no log: a founder restores from any peer that it is connected to.
+//! The founders run [`PeerRecords::step`], and restart from the text of their register. They meet in any order,
+//! through handshakes or letters, and one answer to a handshake may be late. The model has no log: a founder
+//! restores from any peer that it is connected to.
 
 use std::num::NonZeroU16;
 
@@ -18,13 +19,14 @@ const STORES: [Option<u64>; 4] = [None, Some(2), Some(4), Some(5)];
 
 type Step = fn(&PeerRecords, NodeId, FoundingEvent) -> PeerRecords;
 
-struct FoundingModel(Step);
+/// The second field says whether the founders exchange letters.
+struct FoundingModel(Step, bool);
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct ChoosingFounders {
     notes: [PeerRecords; 3],
     stores: [Option<u64>; 3],
-    greatest: Option<u64>,
+    median: Option<u64>,
     late: Option<(usize, FoundingEvent)>,
 }
 
@@ -49,7 +51,7 @@ impl ChoosingFounders {
         if self.notes[callee].fits(id(caller), self.fingerprint(caller)) {
             return Some(FoundingEvent::Confirmed(id(callee), self.fingerprint(callee)));
         }
-        Some(FoundingEvent::Choice(ChoiceEvent::Offered(self.notes[callee].state.offer()?)))
+        Some(FoundingEvent::Offered(id(callee), self.notes[callee].state.offer()?))
     }
 
     fn serves(&self, node: usize) -> bool {
@@ -64,6 +66,13 @@ impl FoundingModel {
 
     fn act(&self, state: &mut ChoosingFounders, action: FounderAction) -> Option<()> {
         match action {
+            FounderAction::Call { caller, callee, .. } if self.1 => {
+                for (from, to) in [(caller, callee), (callee, caller)] {
+                    let letter = state.notes[from].letter(id(from), 1);
+                    let events = state.notes[to].hear((id(to), 1), id(from), &letter);
+                    events.into_iter().flatten().for_each(|event| self.step(state, to, event));
+                }
+            }
             FounderAction::Call { caller, callee, is_late } => {
                 match state.answer(caller, callee)? {
                     answer if is_late => state.late = Some((caller, answer)),
@@ -91,10 +100,10 @@ impl FoundingModel {
         Some(())
     }
 
-    /// Whether all founders serve after three rounds without a fault.
+    /// Whether all founders serve after four rounds without a fault.
     fn ends(&self, state: &ChoosingFounders) -> bool {
         let mut state = state.clone();
-        for (one, two) in (0..3).flat_map(|_| pairs()) {
+        for (one, two) in (0..4).flat_map(|_| pairs()) {
             self.act(&mut state, FounderAction::Call { caller: one, callee: two, is_late: false });
             self.act(&mut state, FounderAction::Restore { node: one, from: two });
         }
@@ -106,9 +115,9 @@ fn pairs() -> impl Iterator<Item = (usize, usize)> {
     ALL.into_iter().flat_map(|one| ALL.map(|two| (one, two))).filter(|(one, two)| one != two)
 }
 
-const AGREES: &str = "a founder serves only with the greatest state";
+const AGREES: &str = "a founder serves only with the median state";
 const ENDS: &str = "every founder comes to serve";
-const STAYS: &str = "a founder with the greatest state restores nothing";
+const STAYS: &str = "a founder with the median state restores nothing";
 
 impl Model for FoundingModel {
     type State = ChoosingFounders;
@@ -120,11 +129,14 @@ impl Model for FoundingModel {
             let notes = ALL.map(|node| {
                 let mut notes = PeerRecords::fresh(id(node), ALL.map(id).into());
                 notes.state.digest = stores[node];
-                let extent =
-                    StateExtent { bytes: stores[node].unwrap_or(0) / 2, ..StateExtent::default() };
+                let last = EntryId { term: Term(1), index: Index(1) };
+                let extent = stores[node].map(|it| StateExtent { last, bytes: it / 2 });
+                let extent = extent.unwrap_or_default();
                 self.0(&notes, id(node), FoundingEvent::Choice(ChoiceEvent::Measured(extent)))
             });
-            ChoosingFounders { notes, stores, greatest: stores[2], late: None }
+            // An empty store does not count.
+            let median = if stores[0].is_some() { stores[1] } else { stores[2] };
+            ChoosingFounders { notes, stores, median, late: None }
         };
         // No rule compares ids, so one order of the stores stands for all.
         all.filter(|stores| stores.is_sorted()).map(begin).collect()
@@ -134,11 +146,9 @@ impl Model for FoundingModel {
         actions.push(FounderAction::Arrive);
         actions.extend(ALL.map(FounderAction::Restart));
         for (caller, callee) in pairs() {
-            actions.extend([false, true].map(|is_late| FounderAction::Call {
-                caller,
-                callee,
-                is_late,
-            }));
+            let call = |is_late| FounderAction::Call { caller, callee, is_late };
+            actions.push(call(false));
+            actions.extend((!self.1).then(|| call(true)));
             actions.push(FounderAction::Restore { node: caller, from: callee });
         }
     }
@@ -155,16 +165,16 @@ impl Model for FoundingModel {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::<Self>::always(AGREES, |_, it| {
-                ALL.iter().all(|node| !it.serves(*node) || it.stores[*node] == it.greatest)
+                ALL.iter().all(|node| !it.serves(*node) || it.stores[*node] == it.median)
             }),
-            Property::<Self>::always(ENDS, Self::ends),
+            // The rounds ignore a late answer, and the same state is reachable without that answer.
+            Property::<Self>::always(ENDS, |model, it| it.late.is_some() || model.ends(it)),
             Property::<Self>::always(STAYS, |_, it| {
-                ALL.iter().all(|node| {
-                    it.stores[*node] != it.greatest || !it.notes[*node].state.is_borrowed
-                })
+                ALL.iter()
+                    .all(|node| it.stores[*node] != it.median || !it.notes[*node].state.is_borrowed)
             }),
-            Property::<Self>::sometimes("a founder borrows a state that loses", |_, it| {
-                it.notes[0].state.is_borrowed && it.notes[0].state.digest != it.greatest
+            Property::<Self>::sometimes("two founders replace the longest state", |_, it| {
+                it.notes[2].state.is_borrowed && it.stores[0] == it.stores[1]
             }),
             Property::<Self>::sometimes(
                 "one founder serves before the others have met",
@@ -179,10 +189,13 @@ impl Model for FoundingModel {
 }
 
 #[test]
-fn founders_agree_on_the_greatest_state_in_any_order_and_after_any_restart() {
-    let checked = FoundingModel(PeerRecords::step).checker().spawn_bfs().join();
-    println!("{} states", checked.unique_state_count());
-    checked.assert_properties();
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
+fn founders_agree_on_the_median_state_in_any_order_and_after_any_restart() {
+    for has_letters in [false, true] {
+        let checked = FoundingModel(PeerRecords::step, has_letters).checker().spawn_bfs().join();
+        println!("{} states", checked.unique_state_count());
+        checked.assert_properties();
+    }
 }
 
 #[test]
@@ -192,24 +205,20 @@ fn each_mutant_of_the_choice_breaks_its_claim() {
         notes.step(own, event).step(own, FoundingEvent::Choice(ChoiceEvent::Restored))
     };
     let compares_only_lengths: Step = |notes, own, event| match event {
-        FoundingEvent::Choice(ChoiceEvent::Offered(it)) if notes.state.open == Some(it.extent) => {
-            notes.clone()
+        FoundingEvent::Offered(_, it) if notes.state.open == Some(it.extent) => notes.clone(),
+        _ => notes.step(own, event),
+    };
+    let takes_the_longest: Step = |notes, own, event| match event {
+        FoundingEvent::Offered(_, it) if it.digest > notes.state.digest.unwrap_or(0) => {
+            notes.step(own, FoundingEvent::Choice(ChoiceEvent::Chosen(it)))
         }
         _ => notes.step(own, event),
     };
-    let takes_every_offer: Step = |notes, own, event| {
-        let mut notes = notes.clone();
-        notes
-            .state
-            .digest
-            .take_if(|_| matches!(event, FoundingEvent::Choice(ChoiceEvent::Offered(_))));
-        notes.step(own, event)
-    };
     for (mutant, claim) in
-        [(keeps_its_own_data, AGREES), (compares_only_lengths, ENDS), (takes_every_offer, STAYS)]
+        [(keeps_its_own_data, AGREES), (compares_only_lengths, ENDS), (takes_the_longest, STAYS)]
     {
         let found = stateright::HasDiscoveries::AnyOf([claim].into());
-        FoundingModel(mutant)
+        FoundingModel(mutant, false)
             .checker()
             .finish_when(found)
             .spawn_bfs()

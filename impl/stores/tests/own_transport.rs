@@ -1,0 +1,155 @@
+//! Nodes with a `DiskStorage` and a transport without the built-in handshake.
+
+use std::fs;
+
+use quorate::disk::{DiskOptions, DiskStorage};
+use quorate::memory::Network;
+use quorate::transport::Wire;
+use quorate::{NodeError, NodeId, ReadLevel, RunningNode, StartError};
+use quorate_spec::Configuration;
+
+use crate::first_state::Place;
+use crate::rig::{builder, eventually, eventually_async};
+use crate::text_store::TextStore;
+
+struct Founders {
+    place: Place,
+    network: Network,
+    has_letters: bool,
+}
+
+fn options(id: u64) -> DiskOptions {
+    DiskOptions::new(7, NodeId(id), Configuration::of([1, 2, 3].map(NodeId)))
+}
+
+fn blank() -> TextStore {
+    let machine = TextStore::plain("");
+    machine.file().is_blank = true;
+    machine
+}
+
+impl Founders {
+    fn new(has_letters: bool) -> Founders {
+        Founders { place: Place::new("shop", 0), network: Network::new(7), has_letters }
+    }
+
+    async fn create(&self, id: u64, machine: &TextStore) -> Result<TextStore, NodeError> {
+        builder(id).create_directory(self.place.path(id), options(id), machine.reopened()).await
+    }
+
+    async fn start(
+        &self,
+        options: DiskOptions,
+        machine: &TextStore,
+    ) -> Result<RunningNode, StartError> {
+        let id = options.node;
+        // A refused start releases its directory a moment later.
+        let open = || DiskStorage::open(self.place.path(id), options.clone()).ok();
+        let storage = eventually("the directory opens", open).await;
+        let wire = self.network.attach(id, 1024);
+        let wire = Wire { letters: wire.letters.filter(|_| self.has_letters), ..wire };
+        builder(id.0).start(storage, wire, machine.reopened())
+    }
+
+    async fn found(&self, machines: &[TextStore]) -> Vec<RunningNode> {
+        let mut nodes = Vec::new();
+        for (id, machine) in (1..).zip(machines) {
+            self.create(id, machine).await.expect("the directory is new");
+            nodes.push(self.start(options(id), machine).await.expect("the node starts"));
+        }
+        nodes
+    }
+}
+
+/// Appends `+` at least once, and waits until all nodes have it.
+async fn append(nodes: &[RunningNode]) {
+    let write = async || {
+        for node in nodes {
+            if node.handle().propose("+").await.is_ok() {
+                return Some(());
+            }
+        }
+        None
+    };
+    eventually_async("a write succeeds", write).await;
+    for node in nodes {
+        let read = async || node.handle().read(ReadLevel::ReadIndex).await.ok();
+        eventually_async("the node serves a read", read).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_emptied_node_is_refused_and_its_own_directory_is_not() {
+    for has_letters in [true, false] {
+        let founders = Founders::new(has_letters);
+        let mut nodes = founders.found(&[blank(), blank(), blank()]).await;
+        append(&nodes).await;
+        nodes.remove(2).shutdown().await;
+        let (directory, kept) = (founders.place.path(3), founders.place.path("kept"));
+        fs::rename(&directory, &kept).expect("the directory is closed");
+
+        let joins = DiskOptions::new(7, NodeId(3), Configuration::default());
+        for options in [options(3), options(3), joins] {
+            let refused = founders.start(options, &blank()).await.expect_err("it may have voted");
+            assert_eq!(refused, StartError::NotCreated(directory.clone()));
+        }
+
+        fs::rename(&directory, founders.place.path("empty")).expect("it exists");
+        fs::rename(&kept, &directory).expect("it exists");
+        let again = founders.create(3, &blank()).await.err();
+        assert!(matches!(again, Some(NodeError::AlreadyThere(_))), "{again:?}");
+        // An earlier release wrote no origin.
+        fs::remove_file(directory.join("origin")).expect("it exists");
+        nodes.push(founders.start(options(3), &blank()).await.expect("it has its votes"));
+        append(&nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_node_starts_once_it_obeys_the_refusal_and_may_restart_before_it_meets_a_peer() {
+    let founders = Founders::new(true);
+    let error = founders.start(options(1), &blank()).await.expect_err("it was not created");
+    assert!(error.to_string().contains("`Builder::create_directory`"), "{error}");
+
+    eventually_async("it is created", async || founders.create(1, &blank()).await.ok()).await;
+    for _ in 0..2 {
+        founders.start(options(1), &blank()).await.expect("it was created").shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_founder_that_is_created_a_second_time_takes_no_part() {
+    let founders = Founders::new(true);
+    let mut nodes = founders.found(&[blank(), blank(), blank()]).await;
+    append(&nodes).await;
+    nodes.remove(2).shutdown().await;
+    fs::remove_dir_all(founders.place.path(3)).expect("the directory is closed");
+    founders.create(3, &blank()).await.expect("the directory is new");
+    let emptied = founders.start(options(3), &blank()).await.expect("it was created");
+
+    append(&nodes).await;
+    let has_heard = async || emptied.handle().status().await.ok().filter(|it| it.dropped > 5);
+    let status = eventually_async("the node drops the leader's packets", has_heard).await;
+    assert_eq!((status.term.0, status.voted_for, status.last.index.0), (0, None, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founders_agree_on_the_data_of_their_majority_through_letters() {
+    for machine in [TextStore::plain, TextStore::with] {
+        for texts in [["older and longer", "today", "today"], ["today"; 3]] {
+            let (founders, machines) = (Founders::new(true), texts.map(machine));
+            append(&founders.found(&machines).await).await;
+            for machine in &machines {
+                assert_eq!(machine.file().text.trim_end_matches('+'), "today");
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founders_with_a_state_and_without_letters_are_refused() {
+    let (founders, machine) = (Founders::new(false), TextStore::plain("data"));
+    founders.create(1, &machine).await.expect("the directory is new");
+    let refused = founders.start(options(1), &machine).await.expect_err("the states may differ");
+    assert_eq!(refused, StartError::NeedsLetters);
+}
