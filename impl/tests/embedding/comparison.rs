@@ -1,8 +1,9 @@
 //! Replicas compare their states. One that differs stops serving, and no healthy one does.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io::{self, Read, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use quorate::{
@@ -22,18 +23,14 @@ struct Jobs {
     claimed: Vec<u32>,
     /// The node that holds this copy. Only a planted bug reads it.
     #[serde(skip)]
-    node: u64,
-}
-
-thread_local! {
-    static STARTING: Cell<u64> = const { Cell::new(0) };
+    node: Arc<AtomicU64>,
 }
 
 impl Default for Jobs {
     fn default() -> Jobs {
         let open = (0..60).map(|job| (job, 10 * job)).collect();
         let tags = (0..60).map(|tag| format!("tag {tag}")).collect();
-        Jobs { open, tags, claimed: vec![100, 101], node: STARTING.get() }
+        Jobs { open, tags, claimed: vec![100, 101], node: Arc::default() }
     }
 }
 
@@ -59,11 +56,11 @@ impl State for Jobs {
                 jobs.sort_unstable();
                 self.claim(&jobs[..1]);
             }
-            Change::SwapValuesAt(node) if node == self.node => {
+            Change::SwapValuesAt(node) if node == self.node.load(SeqCst) => {
                 self.open.extend([(58, 590), (59, 580)])
             }
-            Change::DoubleAt(node) if node == self.node => self.claimed.push(101),
-            Change::ReorderAt(node) if node == self.node => self.claimed.reverse(),
+            Change::DoubleAt(node) if node == self.node.load(SeqCst) => self.claimed.push(101),
+            Change::ReorderAt(node) if node == self.node.load(SeqCst) => self.claimed.reverse(),
             _ => {}
         }
         self.claimed.clone()
@@ -79,15 +76,18 @@ impl Jobs {
 
 type JobCluster = Cluster<TypedMachine<Jobs>>;
 
-fn start_jobs() -> JobCluster {
-    let machine = |id: NodeId| {
-        STARTING.set(id.0);
-        TypedMachine::default()
-    };
+async fn start_jobs() -> JobCluster {
+    let machine = |_| TypedMachine::default();
     let limits = Limits { entries_kept_for_peers: 1, ..Limits::default() };
     let mut cluster =
         Cluster::new(3, params(Duration::from_secs(2)), 1, machine).with_limits(limits);
     cluster.start_all().expect("the parameters are valid");
+
+    // The first state comes from the log, so it cannot know its node.
+    for node in cluster.handles() {
+        let name = |jobs: &Jobs| jobs.node.store(node.id().0, SeqCst);
+        replica::<Jobs>(node).read(name).await.expect("the cluster is healthy");
+    }
     cluster
 }
 
@@ -136,7 +136,7 @@ fn shows(node: &Handle, metric: &str, value: u64) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn healthy_nodes_agree_across_restarts_and_snapshots_and_then_rest() -> Outcome {
-    let mut cluster = start_jobs();
+    let mut cluster = start_jobs().await;
     for id in [1, 2, 3].map(NodeId) {
         jobs_at(&cluster, id).write(Change::ClaimLowest).await?;
         assert_eq!(verdict(cluster.handles()).await, BTreeSet::new());
@@ -163,7 +163,7 @@ async fn healthy_nodes_agree_across_restarts_and_snapshots_and_then_rest() -> Ou
 async fn swapped_values_a_doubled_element_and_a_reordered_vec_are_found() -> Outcome {
     let warnings = warnings();
     for plant in [Change::SwapValuesAt, Change::DoubleAt, Change::ReorderAt] {
-        let cluster = start_jobs();
+        let cluster = start_jobs().await;
         let first = leader(&cluster).await.id();
         let odd = other_than(first);
         jobs_at(&cluster, first).write(plant(odd.0)).await?;
@@ -180,7 +180,7 @@ async fn swapped_values_a_doubled_element_and_a_reordered_vec_are_found() -> Out
 #[tokio::test(start_paused = true)]
 async fn a_node_that_differs_stores_the_log_exports_its_copy_and_refuses_after_a_restart() -> Outcome
 {
-    let mut cluster = start_jobs();
+    let mut cluster = start_jobs().await;
     let first = leader(&cluster).await.id();
     let odd = other_than(first);
     jobs_at(&cluster, first).write(Change::DoubleAt(odd.0)).await?;
@@ -211,7 +211,7 @@ async fn a_node_that_differs_stores_the_log_exports_its_copy_and_refuses_after_a
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_differs_gives_no_answer_of_its_own_and_hands_over() -> Outcome {
-    let cluster = start_jobs();
+    let cluster = start_jobs().await;
     let odd = leader(&cluster).await.id();
     let healthy = jobs_at(&cluster, other_than(odd));
     healthy.write(Change::DoubleAt(odd.0)).await?;
@@ -231,7 +231,7 @@ async fn a_leader_that_differs_gives_no_answer_of_its_own_and_hands_over() -> Ou
 
 #[tokio::test(start_paused = true)]
 async fn one_copy_serves_if_apply_iterates_a_hash_map_whoever_leads() -> Outcome {
-    let mut cluster = start_jobs();
+    let mut cluster = start_jobs().await;
     let first = leader(&cluster).await.id();
     let answer = jobs_at(&cluster, first).write(Change::ClaimFirst).await?;
     let others = differing_nodes(&cluster, 2).await;
@@ -255,7 +255,7 @@ async fn one_copy_serves_if_apply_iterates_a_hash_map_whoever_leads() -> Outcome
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_differs_hands_out_no_snapshot() -> Outcome {
-    let mut cluster = start_jobs();
+    let mut cluster = start_jobs().await;
     let first = leader(&cluster).await.id();
     let (odd, behind) = (other_than(first), other_than(other_than(first)));
     jobs_at(&cluster, first).write(Change::DoubleAt(odd.0)).await?;
