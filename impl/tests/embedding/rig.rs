@@ -63,7 +63,13 @@ pub(crate) async fn three_sums(limits: Limits) -> (Cluster<TypedMachine<Sum>>, V
 pub(crate) async fn leader(cluster: &Cluster<impl StateMachine>) -> Handle {
     let any = cluster.handles().next().expect("a node runs");
     let leader = cluster.handle(any.wait_for_leader().await.expect("it runs")).expect("it runs");
-    leader.read(ReadLevel::ReadIndex).await.expect("it leads");
+    // A new leader reads by itself before it logs the first state, and some tests have room for only one read.
+    let mut read = leader.read(ReadLevel::ReadIndex).await;
+    while read == Err(quorate::ReadError::Overloaded) {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        read = leader.read(ReadLevel::ReadIndex).await;
+    }
+    read.expect("it leads");
     leader.clone()
 }
 
