@@ -148,9 +148,9 @@ fn lists_may_have_spaces_and_an_address_has_no_scheme() {
     let error = refusal(
         serve.arg("--members=1=http://127.0.0.1:1").arg("--data").arg(cluster.directory(9)),
     );
-    assert!(error.contains("has no `http://`"), "{error}");
+    assert!(error.contains("an address is no URL"), "{error}");
     let error = refusal(Command::new(QUORATE).args(["status", "--admin=http://127.0.0.1:1/"]));
-    assert!(error.contains("has no `http://`"), "{error}");
+    assert!(error.contains("an address is no URL"), "{error}");
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn sighup_reloads_certificates_as_an_editor_has_saved_them() {
 
     fs::write(folder.join("node-1.key"), "half a file").expect("the folder is writable");
     cluster.signal(1, "HUP");
-    eventually("the node complains", || cluster.log(1).contains("the old ones stay").then_some(()));
+    eventually("the node complains", || cluster.log(1).contains("the old one stays").then_some(()));
     eventually("it still accepts the operator", || is_accepted().then_some(()));
 
     issue().expect("it has worked before");
