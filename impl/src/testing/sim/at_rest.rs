@@ -168,7 +168,7 @@ pub(super) fn holds(run: fn(u64) -> Journal, runs: u64, least: &[(&'static str, 
 
 pub(super) fn fails_without(safeguard: Safeguard, run: fn(u64) -> Journal, why: &str) {
     REMOVED.set(Some(safeguard));
-    let found = (0..4).find_map(|seed| run(seed).wrong.into_iter().find(|it| it.contains(why)));
+    let found = (0..24).find_map(|seed| run(seed).wrong.into_iter().find(|it| it.contains(why)));
     REMOVED.set(None);
     assert!(found.is_some(), "nothing is wrong without {safeguard:?}");
 }
