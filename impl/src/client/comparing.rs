@@ -13,7 +13,7 @@ use super::handle::Handle;
 use super::membership::WeakHandle;
 use super::route::Route;
 use crate::driver::control::Control;
-use crate::driver::followers::{Follower, Replication};
+use crate::driver::operators::followers::{Follower, Replication};
 use crate::machine::comparison::standing::{Duty, SharedStanding, Standing};
 use crate::machine::comparison::{ComparisonEntry, Panel};
 use crate::machine::level::ClusterLevel;

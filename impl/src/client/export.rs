@@ -7,8 +7,8 @@ use quorate_spec::EntryId;
 use thiserror::Error;
 
 use super::handle::Handle;
+use crate::driver::clients::reads::{ReadError, ReadLevel};
 use crate::driver::errors::Stopped;
-use crate::driver::reads::{ReadError, ReadLevel};
 
 /// Why [`Handle::export`] has written no export.
 #[derive(Debug, Error)]

@@ -7,8 +7,8 @@ use tokio::time::sleep;
 
 use super::handle::Handle;
 use super::long_commands::BegunCommand;
+use crate::driver::clients::reads::{ReadError, ReadLevel};
 use crate::driver::errors::{StopReason, Stopped};
-use crate::driver::reads::{ReadError, ReadLevel};
 use crate::machine::errors::ProposeError;
 use crate::machine::{Applied, sessions};
 

@@ -6,7 +6,7 @@ use quorate_spec::{Index, Term};
 
 use super::abandoned::{AbandonedCommands, FirstPiece};
 use super::handle::Handle;
-use crate::driver::reads::ReadLevel;
+use crate::driver::clients::reads::ReadLevel;
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions;

@@ -13,7 +13,7 @@ use tracing::info;
 
 use super::membership::{Errand, WeakHandle};
 use crate::driver::control::Control;
-use crate::driver::followers::{Follower, Replication};
+use crate::driver::operators::followers::{Follower, Replication};
 
 /// How many looks in a row a member must pass at first. The leader looks twice in each election timeout.
 const LOOKS: u32 = 20;

@@ -9,7 +9,7 @@ use super::barrier;
 use super::member_change::{MemberChange, MemberError};
 use super::membership::WeakHandle;
 use crate::driver::control::Control;
-use crate::driver::roll_call::{RollCall, Shortfall, names};
+use crate::driver::operators::roll_call::{RollCall, Shortfall, names};
 use crate::runtime::safeguards::Safeguard;
 
 /// How long the leader waits for answers, unless two election timeouts are longer.

@@ -13,7 +13,7 @@ use tokio::time::timeout_at;
 use crate::client::handle::Handle;
 use crate::client::long_commands::BegunCommand;
 use crate::client::retry::{on_runtime_clock, retry};
-use crate::driver::reads::ReadLevel;
+use crate::driver::clients::reads::ReadLevel;
 use crate::machine::errors::ProposeError;
 use crate::machine::in_flight::WriteInFlight;
 use crate::machine::sessions::long_answers::{AnswerKeeper, AnswerSubscription, LongAnswers};

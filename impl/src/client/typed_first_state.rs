@@ -14,8 +14,8 @@ use tokio::time::sleep;
 
 use super::handle::Handle;
 use super::long_commands::BegunCommand;
+use crate::driver::clients::reads::{ReadLevel, ReadPath};
 use crate::driver::errors::Stopped;
-use crate::driver::reads::{ReadLevel, ReadPath};
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::Proposer;
 use crate::machine::sessions::{self, pieces};

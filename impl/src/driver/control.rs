@@ -6,10 +6,11 @@ use quorate_spec::{
 use tokio::sync::{mpsc, oneshot};
 
 use super::errors::ChangeError;
-use super::followers::Follower;
-use super::leadership_transfers;
-use super::roll_call::RollCall;
-use super::snapshot_work::SnapshotAnswer;
+use super::operators::followers::Follower;
+use super::operators::leadership_transfers::TransferAnswer;
+use super::operators::roll_call::RollCall;
+use super::upkeep::UpkeepEvent;
+use super::upkeep::snapshot_work::SnapshotAnswer;
 
 /// A request to the task that owns the node.
 #[derive(Debug)]
@@ -20,9 +21,9 @@ pub(crate) enum Control {
     Campaign(oneshot::Sender<Option<Refusal>>),
     ChangeMembers(Target, oneshot::Sender<Result<(), ChangeError>>),
     /// To this voter, or to the one that can take over soonest.
-    Transfer(Option<NodeId>, leadership_transfers::TransferAnswer),
+    Transfer(Option<NodeId>, TransferAnswer),
     Snapshot(SnapshotAnswer),
-    Upkeep(super::upkeep::UpkeepEvent),
+    Upkeep(UpkeepEvent),
     /// An added message of a peer.
     Added(AddedEnvelope),
     Shutdown,

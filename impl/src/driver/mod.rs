@@ -1,35 +1,30 @@
 //! The task that owns a node. It feeds the node one input at a time and performs the effects of
 //! each step, in the order of the fields of [`Effects`].
 //!
-//! This file waits for the events. [`Driver::take_step`] in `perform.rs` runs the protocol.
+//! | file | job |
+//! |---|---|
+//! | this one | waits for the events |
+//! | `receive.rs` | passes the peers' packets to the protocol |
+//! | `perform.rs` | [`Driver::take_step`] runs the protocol, and performs the effects |
+//! | `send.rs` | gives the protocol's messages their contents |
+//!
+//! These four are the way of a write. Each other module owns one field of [`Driver`], or defines shared types.
 //!
 //! The task waits only before it handles an event, and the handling is synchronous. So cancelling the
 //! task never leaves a step or an effect half done.
 
-pub(crate) mod agreement;
-pub(crate) mod changes;
-mod clients;
+pub(crate) mod clients;
 pub(crate) mod control;
-pub(crate) mod earlier_reads;
 pub(crate) mod errors;
-pub(crate) mod followers;
-mod kept_log;
-pub(crate) mod leadership_transfers;
-mod log_room;
-pub(crate) mod old_copies;
-mod operate;
+pub(crate) mod lost_state;
+pub(crate) mod members;
+pub(crate) mod operators;
 pub(crate) mod outbox;
 mod perform;
-pub(crate) mod reads;
 mod receive;
-pub(crate) mod removal;
-pub(crate) mod roll_call;
-pub(crate) mod scrub;
 mod send;
-mod shortage;
-pub(crate) mod snapshot_work;
 pub(crate) mod snapshots;
-mod stuck;
+pub(crate) mod stuck;
 pub(crate) mod upkeep;
 pub(crate) mod verifier;
 
@@ -37,28 +32,25 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Effects, Index, Input, Instant, Node, Protocol, ReadView, WriteId};
-use quorate_sync::Published;
+use quorate_spec::{Effects, Index, Input, Instant, Node, Protocol, WriteId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Sleep;
-use tracing::{error, info, warn};
+use tracing::{error, info};
 
-use crate::driver::agreement::PeerAgreement;
-use crate::driver::changes::Changes;
+use crate::driver::clients::Clients;
+use crate::driver::clients::reads::{WaitingReader, forget_leader};
 use crate::driver::control::Control;
-use crate::driver::earlier_reads::EarlierReadsSearch;
 use crate::driver::errors::StopReason;
-use crate::driver::leadership_transfers::Transfers;
-use crate::driver::old_copies::OldCopyWatch;
+use crate::driver::lost_state::LostState;
+use crate::driver::members::MemberWatch;
+use crate::driver::operators::Operators;
 use crate::driver::outbox::PacketOutbox;
-use crate::driver::reads::{ReadRounds, WaitingReader};
-use crate::driver::removal::RemovalWatch;
 use crate::driver::snapshots::{SnapshotEvent, Snapshots};
+use crate::driver::stuck::StuckWatch;
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::machine::apply::ApplyQueue;
-use crate::machine::pending::{PendingProposals, Proposal};
-use crate::machine::schedule::LogBudget;
+use crate::machine::pending::Proposal;
 use crate::machine::snapshots::{SnapshotResult, TakenSnapshot};
 use crate::runtime::clock::{Clock, until};
 use crate::runtime::host::{NodeHost, Process};
@@ -73,42 +65,35 @@ use crate::transport::inbox::Inbox;
 
 /// The state of the task that [`Driver::run`] executes.
 pub(crate) struct Driver<H> {
+    // The checked code.
     pub(crate) protocol: Protocol,
     pub(crate) node: Node,
-    pub(crate) limits: Limits,
+    /// The effects of the latest step. The next step reuses their buffers.
+    pub(crate) effects: Effects,
+    pub(crate) verifier: Verifier,
+
+    // What a step gets.
+    pub(crate) inputs: Inputs,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: SplitMix,
+
+    // Where its effects go.
     pub(crate) storage: Box<dyn AnyStorage>,
     pub(crate) fetches: Fetches,
     pub(crate) outbox: PacketOutbox,
     pub(crate) delivery: ApplyQueue,
-    pub(crate) pending: PendingProposals,
-    pub(crate) changes: Changes,
-    pub(crate) transfers: Transfers,
-    pub(crate) reads: ReadRounds,
-    pub(crate) earlier_reads: EarlierReadsSearch,
-    pub(crate) removal: RemovalWatch,
-    pub(crate) old_copies: OldCopyWatch,
-    pub(crate) agreement: PeerAgreement,
-    pub(crate) next_stuck_handover: Instant,
-    pub(crate) inputs: Inputs,
-    /// Whether the last batch of proposals had only one.
-    pub(crate) was_lone_proposal: bool,
-    pub(crate) published: Arc<Published>,
-    pub(crate) view: watch::Sender<ReadView>,
-    /// The effects of the latest step. The next step reuses their buffers.
-    pub(crate) effects: Effects,
-    pub(crate) snapshots: Snapshots,
-    /// Since when this leader's writes wait at this commit index.
-    pub(crate) awaited_commit: Option<(Index, Instant)>,
-    pub(crate) upkeep: Upkeep,
-    pub(crate) budget: Arc<LogBudget>,
-    /// The bytes of the entries that were written since the last compaction.
-    pub(crate) logged_bytes: u64,
-    /// [`LogBudget::padding`] at the last compaction.
-    pub(crate) compacted_padding: u64,
+    pub(crate) clients: Clients,
+    pub(crate) operators: Operators,
     pub(crate) observer: Observer,
-    pub(crate) verifier: Verifier,
+
+    // What Raft leaves open.
+    pub(crate) members: MemberWatch,
+    pub(crate) snapshots: Snapshots,
+    pub(crate) lost_state: LostState,
+    pub(crate) upkeep: Upkeep<H>,
+    pub(crate) stuck: StuckWatch,
+
+    pub(crate) limits: Limits,
     pub(crate) host: H,
 }
 
@@ -168,7 +153,7 @@ impl<H: NodeHost> Driver<H> {
     /// writes and answers every waiting client.
     pub(crate) async fn run(mut self) -> StopReason {
         self.observer.begins(self.clock.now());
-        let mut handled = self.verifier.started().and_then(|()| self.start_upkeep());
+        let mut handled = self.start();
 
         let mut ticked = false;
         // A new timer for each event would often wake another thread, which then has nothing to do.
@@ -187,13 +172,20 @@ impl<H: NodeHost> Driver<H> {
             }
 
             handled = self.handle(event).and_then(|()| self.after_event());
-            self.watch_commit();
+            self.stuck.watch_commit(&self.node, &self.snapshots, &self.observer);
         };
 
         self.report_stop(&reason);
         self.abandon_work();
         self.storage.close_boxed().await;
         reason
+    }
+
+    fn start(&mut self) -> Result<(), StopReason> {
+        self.verifier.started()?;
+        self.look_for_lost_state()?;
+        self.upkeep.start_scrub(self.protocol.params.election_timeout);
+        self.tell_snapshots(SnapshotEvent::Started)
     }
 
     /// Waits for the next event. Every branch is safe to cancel: queues keep what was not taken,
@@ -218,7 +210,7 @@ impl<H: NodeHost> Driver<H> {
 
         let takes_proposals = self.has_room_for_proposals();
         let takes_snapshot = !self.snapshots.is_writing();
-        let most_proposals = self.proposals_per_write();
+        let most_proposals = self.upkeep.proposals_per_write(&self.limits);
         let most_reads = self.limits.waiting_reads.max(1);
 
         let inputs = &mut self.inputs;
@@ -272,7 +264,11 @@ impl<H: NodeHost> Driver<H> {
         self.start_reads()?;
         self.bound_earlier_reads()?;
         self.poll_snapshots()?;
-        self.hand_over_if_stuck()
+
+        if self.stuck.is_handover_due(&self.node, &self.observer) {
+            self.hand_over("its state machine is stuck")?;
+        }
+        Ok(())
     }
 
     /// Lets the protocol look at its timers, after the packets that have already arrived.
@@ -292,7 +288,7 @@ impl<H: NodeHost> Driver<H> {
 
         if self.may_lack_state() {
             soon()
-        } else if self.snapshots.is_busy() || self.doubts_room() {
+        } else if self.snapshots.is_busy() || self.upkeep.doubts_room() {
             of_protocol.min(soon())
         } else {
             of_protocol
@@ -306,9 +302,7 @@ impl<H: NodeHost> Driver<H> {
             self.persisted(persisted)?;
         }
 
-        if abandoned > self.upkeep.abandoned {
-            self.snapshot_abandoned(abandoned);
-        }
+        self.upkeep.note_abandoned(abandoned);
         if self.snapshots.is_writing() {
             self.tell_snapshots(SnapshotEvent::Reported { kept, abandoned })?;
         }
@@ -327,15 +321,6 @@ impl<H: NodeHost> Driver<H> {
         let now = self.take_step(Input::Persisted(id), ContentSource::Protocol)?;
         self.observer.persisted(id, now);
         self.transmit(now)
-    }
-
-    fn snapshot_abandoned(&mut self, last: Index) {
-        self.upkeep.abandoned = last;
-        self.snapshot_not_stored();
-        warn!(
-            index = last.0,
-            "the disk has no room for the snapshot, or has lost a part of it, so the log was not compacted"
-        );
     }
 
     /// Continues the work that waited for this fetch. Entries for a peer are sent by a step,
@@ -364,13 +349,13 @@ impl<H: NodeHost> Driver<H> {
     fn report_wait(&mut self, now: Instant, deadline: Instant) {
         let has_state = !self.delivery.lacks_state;
         let has_unapplied =
-            || has_state && self.published.last_applied() < self.node.commit_index();
+            || has_state && self.clients.published.last_applied() < self.node.commit_index();
         self.observer.waits(now, deadline, has_unapplied);
     }
 
     fn report_stop(&self, reason: &StopReason) {
         self.observer.stalls.stop();
-        self.view.send_modify(reads::forget_leader);
+        self.clients.view.send_modify(forget_leader);
 
         match reason {
             StopReason::Shutdown => info!("the node was shut down"),
@@ -385,8 +370,8 @@ impl<H: NodeHost> Driver<H> {
         // A snapshot that is being written now is abandoned, and has not failed.
         self.inputs.snapshots.close();
 
-        self.reads.abandon_all();
-        self.pending.abandon_all();
+        self.clients.reads.abandon_all();
+        self.clients.pending.abandon_all();
         self.fetches.give_up();
     }
 }

@@ -11,7 +11,6 @@ use super::Driver;
 use super::snapshots::SnapshotEvent;
 use crate::driver::errors::StopReason;
 use crate::machine::apply::MissingEntry;
-use crate::machine::schedule::BYTES_PER_ENTRY;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::{ContentSource, MachineState};
 use crate::telemetry::metrics::signed;
@@ -41,7 +40,7 @@ impl<H: NodeHost> Driver<H> {
         self.perform(added, source, moment.now)?;
 
         self.report();
-        self.answer_operators(moment.now);
+        self.operators.stepped(&self.node, &self.protocol.params, moment.now);
         Ok(moment.now)
     }
 
@@ -64,13 +63,13 @@ impl<H: NodeHost> Driver<H> {
         let input = self.snapshots.admit(input)?;
 
         // While the founders choose their first state, no request for a vote could leave.
-        let is_early_tick = self.upkeep.choosing.is_some() && input == Input::Tick.into();
+        let is_early_tick = self.lost_state.founders_choose() && input == Input::Tick.into();
         if is_early_tick { None } else { Some(input) }
     }
 
     /// Reads the time and draws the random number of a step.
     fn begin_step(&mut self) -> Moment {
-        self.agreement.refresh();
+        self.members.agreement.refresh();
         let moment = Moment { now: self.clock.now(), draw: self.random.next() };
         self.observer.wakes(moment.now);
         moment
@@ -111,10 +110,10 @@ impl<H: NodeHost> Driver<H> {
 
         self.settle_proposals(&effects);
         if is_led_anew && let Some(view) = effects.publish {
-            self.pending.viewed(self.node.id(), view);
+            self.clients.pending.viewed(self.node.id(), view);
         }
         for answer in effects.reads.drain(..) {
-            self.reads.answered(answer);
+            self.clients.reads.answered(answer);
         }
         self.effects = effects;
 
@@ -132,8 +131,7 @@ impl<H: NodeHost> Driver<H> {
         source: ContentSource,
     ) -> Result<Option<MachineState>, StopReason> {
         if persist.write.snapshot.is_some() {
-            self.logged_bytes = 0;
-            self.compacted_padding = self.budget.padding();
+            self.upkeep.kept_log.compacted();
         }
         if let Some(SnapshotWrite::Install(snapshot)) = &persist.write.snapshot {
             return self.persist_snapshot(snapshot.last, persist, source).map(Some);
@@ -146,8 +144,7 @@ impl<H: NodeHost> Driver<H> {
                 source.records(log).ok_or_else(|| StopReason::ContentMissing(log.keep.next()))?;
         }
 
-        self.logged_bytes +=
-            records.iter().map(|it| it.len() as u64 + BYTES_PER_ENTRY).sum::<u64>();
+        self.upkeep.kept_log.logged(&records);
         self.storage.submit(persist, records);
         Ok(None)
     }
@@ -171,23 +168,13 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Publishes this view to readers. Returns whether its term or leader is new.
-    ///
-    /// Subscribers are not woken if only the end of the lease moved: that happens with every answer
-    /// of a peer.
     fn publish(&self, mut view: ReadView, now: Instant) -> bool {
-        if self.protocol.params.lease.is_some() && !self.agreement.allows_lease(&self.node, now) {
+        if self.protocol.params.lease.is_some()
+            && !self.members.agreement.allows_lease(&self.node, now)
+        {
             view.lease_until = None;
         }
-        self.published.publish(view);
-
-        let mut before = view;
-        self.view.send_if_modified(|shown| {
-            before = std::mem::replace(shown, view);
-            let keeps_lease = before.lease_until.is_some() && view.lease_until.is_some();
-            let is_otherwise_equal = ReadView { lease_until: view.lease_until, ..before } == view;
-            !(keeps_lease && is_otherwise_equal)
-        });
-        (before.term, before.leader) != (view.term, view.leader)
+        self.clients.publish(view)
     }
 
     /// Lets the state machine restore the snapshot up to `last`, which the same step has persisted.
@@ -199,7 +186,7 @@ impl<H: NodeHost> Driver<H> {
         let state = persisted.filter(|state| state.last == last);
         let state = state.ok_or_else(|| self.missing(last.index))?;
 
-        self.pending.covered(last.index);
+        self.clients.pending.covered(last.index);
         self.delivery.restore(state);
         Ok(())
     }
@@ -224,23 +211,14 @@ impl<H: NodeHost> Driver<H> {
     /// Hands committed entries to the state machine, as many as its queue has room for.
     pub(super) fn deliver(&mut self) -> Result<(), StopReason> {
         self.delivery
-            .advance(self.node.log(), &*self.storage, &mut self.fetches, &mut self.pending)
+            .advance(self.node.log(), &*self.storage, &mut self.fetches, &mut self.clients.pending)
             .map_err(|MissingEntry(index)| self.missing(index))
     }
 
     /// Shows the node after a step to the metrics, and to the watches for a removal and for old copies.
     fn watch_step(&mut self, now: Instant) {
-        let standing = &self.agreement.standing;
         self.observer.stepped(&self.node, &self.effects, now);
-        self.removal.stepped(&self.node, standing.dismissed_at);
-
-        let old_copies = self.old_copies.stepped(
-            &self.node,
-            &self.protocol.params,
-            now,
-            &standing.old_copies,
-            &self.removal.members,
-        );
+        let old_copies = self.members.stepped(&self.node, &self.protocol.params, now);
         self.observer.metrics.old_copies.set(signed(old_copies as u64));
     }
 
@@ -248,16 +226,9 @@ impl<H: NodeHost> Driver<H> {
     fn report(&self) {
         let metrics = &self.observer.metrics;
         metrics.held.set(signed(self.outbox.held() as u64));
-        metrics.waiting.set(signed(self.pending.len() as u64));
+        metrics.waiting.set(signed(self.clients.pending.len() as u64));
         metrics.moving.set(signed(self.snapshots.transfers() as u64));
 
-        self.observer.show(Vitals::of(&self.node, self.published.last_applied()));
-    }
-
-    /// Answers the operators whose membership change or leadership transfer has ended.
-    fn answer_operators(&mut self, now: Instant) {
-        self.changes.warn_of_silence(&self.node, &self.protocol.params, now);
-        self.changes.answer_if_ended(&self.node);
-        self.transfers.answer_if_ended(&self.node, now);
+        self.observer.show(Vitals::of(&self.node, self.clients.published.last_applied()));
     }
 }

@@ -39,11 +39,21 @@ impl<H: NodeHost> Driver<H> {
     /// Whether the protocol may get this packet.
     fn judge(&mut self, packet: &Packet) -> Ruling {
         let envelope = &packet.envelope;
-        let is_refused = self.agreement.refuses(self.node.id(), envelope.from);
-        if !packet.is_complete() || is_refused || self.upkeep.choosing.is_some() {
+        let is_refused = self.members.agreement.refuses(self.node.id(), envelope.from);
+        if !packet.is_complete() || is_refused || self.lost_state.founders_choose() {
             return Ruling::Ignore;
         }
-        self.old_copies.admits(&self.node, &self.protocol.params, envelope, || self.clock.now())
+        self.members.admits(&self.node, &self.protocol.params, envelope, || self.clock.now())
+    }
+
+    /// While the log waits for a snapshot, the node takes no entries.
+    fn within_room(&mut self, packet: Packet) -> Option<Packet> {
+        match &mut self.upkeep.room {
+            Some(room) if self.snapshots.holds_log() => {
+                room.without_entries(packet, &self.protocol.params, &*self.clock)
+            }
+            _ => Some(packet),
+        }
     }
 
     fn pass_to_protocol(&mut self, packet: Packet) -> Result<(), StopReason> {
@@ -61,7 +71,7 @@ impl<H: NodeHost> Driver<H> {
             });
         }
 
-        self.removal.received(&self.node, &envelope.message);
+        self.members.received(&self.node, &envelope.message);
         let source = match state {
             Some(bytes) => ContentSource::Snapshot(bytes),
             None if records.is_empty() => ContentSource::Protocol,
@@ -71,8 +81,8 @@ impl<H: NodeHost> Driver<H> {
     }
 
     pub(super) fn receive_added(&mut self, envelope: AddedEnvelope) -> Result<(), StopReason> {
-        let is_refused = self.agreement.refuses(self.node.id(), envelope.from);
-        if is_refused || self.removal.members.is_old_copy() {
+        let is_refused = self.members.agreement.refuses(self.node.id(), envelope.from);
+        if is_refused || self.members.shown().is_old_copy() {
             self.count_dropped();
             return Ok(());
         }

@@ -9,8 +9,8 @@ use quorate_spec::{
 };
 
 use super::Driver;
-use super::snapshot_work::sendable;
 use super::snapshots::SnapshotEvent;
+use super::upkeep::snapshot_work::sendable;
 use crate::driver::errors::StopReason;
 use crate::driver::outbox::RequestContents;
 use crate::runtime::host::NodeHost;
@@ -24,7 +24,7 @@ impl<H: NodeHost> Driver<H> {
         self.fetches.release(&self.node);
 
         for peer in self.protocol.recipients(&self.node) {
-            if self.agreement.has_old_copy(self.node.id(), peer) {
+            if self.members.agreement.has_old_copy(self.node.id(), peer) {
                 self.drop_request(peer, now)?;
                 continue;
             }
@@ -43,7 +43,8 @@ impl<H: NodeHost> Driver<H> {
         now: Instant,
     ) -> Result<Option<(Outgoing, RequestContents)>, StopReason> {
         let base = self.node.log().base();
-        let may_offer = self.snapshots.may_offer(peer, &self.node, self.agreement.book.is_some());
+        let may_offer =
+            self.snapshots.may_offer(peer, &self.node, self.members.agreement.book.is_some());
         let may_offer = may_offer && !self.delivery.state_differs();
         let snapshot = || if may_offer { sendable(&*self.storage, base) } else { None };
         let in_memory = self.fetches.in_memory(Consumer::Peer(peer), &*self.storage);

@@ -5,15 +5,12 @@
 
 use std::time::Duration;
 
-use quorate_spec::{Input, Instant};
+use quorate_spec::{Index, Instant, Node, Params};
 use tracing::warn;
 
-use super::Driver;
-use super::leadership_transfers::successor;
-use crate::driver::errors::StopReason;
+use crate::driver::snapshots::Snapshots;
 use crate::runtime::clock::span;
-use crate::runtime::host::NodeHost;
-use crate::storage::record::ContentSource;
+use crate::telemetry::observer::Observer;
 use crate::telemetry::obstacle::CommitObstacle;
 
 /// The longest time between two attempts.
@@ -22,46 +19,50 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// After so many election timeouts without a commit, a leader says why.
 const COMMIT_PATIENCE: u64 = 3;
 
-impl<H: NodeHost> Driver<H> {
-    /// One slow command makes all nodes look stuck. So the pause doubles with each attempt, and leadership
-    /// changes hands only a few times.
-    pub(super) fn hand_over_if_stuck(&mut self) -> Result<(), StopReason> {
-        let Some(now) = self.observer.woken() else { return Ok(()) };
-        if !self.node.is_leader() || now < self.next_stuck_handover {
-            return Ok(());
-        }
-        let Some(stuck) = self.observer.stalls.of_machine(now) else { return Ok(()) };
+/// Watches a leader's progress.
+pub(crate) struct StuckWatch {
+    next_handover: Instant,
+    /// Since when this leader's writes wait at this commit index.
+    awaited_commit: Option<(Index, Instant)>,
+    /// [`COMMIT_PATIENCE`] in nanoseconds.
+    patience: u64,
+}
 
-        self.next_stuck_handover = now.after(span(stuck.min(LONGEST_PAUSE)));
-        warn!(seconds = stuck.as_secs(), "the leader's state machine makes no progress");
-        self.hand_over("its state machine is stuck")
+impl StuckWatch {
+    pub(crate) fn new(params: &Params, now: Instant) -> StuckWatch {
+        let patience = params.election_timeout.0.saturating_mul(COMMIT_PATIENCE);
+        StuckWatch { next_handover: now, awaited_commit: None, patience }
     }
 
-    /// Lets a voter lead that may be in better order.
-    pub(super) fn hand_over(&mut self, reason: &str) -> Result<(), StopReason> {
-        let Some(to) = successor(&self.node, &self.protocol.params, self.clock.now()) else {
-            return Ok(());
-        };
-        warn!(%to, reason, "the node hands its leadership over");
-        self.step(Input::TransferLeadership(to), ContentSource::Protocol)
+    /// One slow command makes all nodes look stuck. So the pause doubles with each attempt, and leadership
+    /// changes hands only a few times.
+    pub(super) fn is_handover_due(&mut self, node: &Node, observer: &Observer) -> bool {
+        let Some(now) = observer.woken() else { return false };
+        if !node.is_leader() || now < self.next_handover {
+            return false;
+        }
+        let Some(stuck) = observer.stalls.of_machine(now) else { return false };
+
+        self.next_handover = now.after(span(stuck.min(LONGEST_PAUSE)));
+        warn!(seconds = stuck.as_secs(), "the leader's state machine makes no progress");
+        true
     }
 
     /// Shows why this leader commits nothing, once its writes have waited for long.
-    pub(super) fn watch_commit(&mut self) {
-        let Some(now) = self.observer.woken() else { return };
-        let since = self.note_awaited_commit(now);
+    pub(super) fn watch_commit(&mut self, node: &Node, snapshots: &Snapshots, observer: &Observer) {
+        let Some(now) = observer.woken() else { return };
+        let since = self.note_awaited_commit(node, snapshots, now);
 
-        let patience = self.protocol.params.election_timeout.0.saturating_mul(COMMIT_PATIENCE);
-        let is_overdue = now.0.saturating_sub(since.0) >= patience;
-        let obstacle = if is_overdue { Some(self.snapshots.obstacle(&self.node)) } else { None };
-        self.show_obstacle(obstacle);
+        let is_overdue = now.0.saturating_sub(since.0) >= self.patience;
+        let obstacle = if is_overdue { Some(snapshots.obstacle(node)) } else { None };
+        show_obstacle(observer, obstacle);
     }
 
     /// Returns since when writes have waited at the present commit index. That is `now` if none waits.
-    fn note_awaited_commit(&mut self, now: Instant) -> Instant {
-        let commit = self.node.commit_index();
-        let has_uncommitted = commit < self.node.log().last().index;
-        let writes_wait = self.node.is_leader() && (has_uncommitted || self.snapshots.holds_log());
+    fn note_awaited_commit(&mut self, node: &Node, snapshots: &Snapshots, now: Instant) -> Instant {
+        let commit = node.commit_index();
+        let has_uncommitted = commit < node.log().last().index;
+        let writes_wait = node.is_leader() && (has_uncommitted || snapshots.holds_log());
         if !writes_wait {
             self.awaited_commit = None;
             return now;
@@ -74,17 +75,17 @@ impl<H: NodeHost> Driver<H> {
         self.awaited_commit = Some((commit, since));
         since
     }
+}
 
-    fn show_obstacle(&self, obstacle: Option<CommitObstacle>) {
-        let shown = &self.observer.metrics.stored.commit_obstacle;
-        let value = obstacle.map_or(0, |it| it as i64);
-        if shown.get() == value {
-            return;
-        }
+fn show_obstacle(observer: &Observer, obstacle: Option<CommitObstacle>) {
+    let shown = &observer.metrics.stored.commit_obstacle;
+    let value = obstacle.map_or(0, |it| it as i64);
+    if shown.get() == value {
+        return;
+    }
 
-        shown.set(value);
-        if let Some(reason) = obstacle {
-            warn!(%reason, "the leader cannot commit");
-        }
+    shown.set(value);
+    if let Some(reason) = obstacle {
+        warn!(%reason, "the leader cannot commit");
     }
 }

@@ -49,13 +49,13 @@ impl LogBudget {
         self.configured.is_some()
     }
 
-    /// The bytes that a leader keeps for its followers. `driver/kept_log.rs` has the exception.
+    /// The bytes that a leader keeps for its followers. `driver/upkeep/kept_log.rs` has the exception.
     pub(crate) fn kept_for_peers(&self) -> u64 {
         self.of_snapshots(SNAPSHOTS_KEPT_FOR_PEERS, true)
     }
 
     /// A snapshot reads the whole state, so it waits for as many bytes of the log. On a small disk,
-    /// `driver/log_room.rs` asks for it earlier.
+    /// `driver/upkeep/log_room.rs` asks for it earlier.
     fn of_snapshots(&self, count: u64, reads_state: bool) -> u64 {
         let state = if reads_state { self.state.load(Ordering::Relaxed) } else { 0 };
         self.configured.unwrap_or(DEFAULT_BYTES_PER_SNAPSHOT).max(state).saturating_mul(count)

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_spec::{EntryId, NodeId, Params};
 
 use crate::client::preferred::PreferredLeaders;
-use crate::driver::scrub::ScrubPace;
+use crate::driver::upkeep::scrub::ScrubPace;
 use crate::driver::verifier::Verify;
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::StoreOwner;

@@ -12,9 +12,9 @@ use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
 use crate::client::{membership, raise_level, typed_first_state};
+use crate::driver::clients::reads::ReadPath;
 use crate::driver::control::{Control, offer_added};
 use crate::driver::errors::StopReason;
-use crate::driver::reads::ReadPath;
 use crate::driver::{Drive, Driver};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
@@ -78,8 +78,8 @@ impl ClientEnds {
         letters: Option<Inbox<(NodeId, Payload)>>,
         stopped: watch::Receiver<Option<StopReason>>,
     ) -> Handle {
-        self.reads.lost = driver.upkeep.lost();
-        self.reads.earlier = driver.earlier_reads.watch();
+        self.reads.lost = driver.lost_state.until();
+        self.reads.earlier = driver.clients.earlier_reads.watch();
         let forwarder =
             letters.map(|letters| self.start_forwarder(driver, applier, transport, letters));
 
@@ -98,14 +98,14 @@ impl ClientEnds {
             proposer: self.proposer,
             control: self.control,
             reads: self.reads,
-            view: driver.view.subscribe(),
+            view: driver.clients.view.subscribe(),
             level,
             known_level: known,
             unfinished,
             abandoned,
             comparison,
             preferred: self.preferred,
-            members: Arc::clone(&driver.removal.members),
+            members: Arc::clone(driver.members.shown()),
             book: transport.address_book(),
             changing: Arc::default(),
             vitals,
@@ -125,7 +125,7 @@ impl ClientEnds {
         typed_first_state::start(&handle);
         comparing::start(&handle);
         let election_timeout = Duration::from_nanos(driver.protocol.params.election_timeout.0);
-        membership::serve(&handle, election_timeout, driver.upkeep.founders.clone());
+        membership::serve(&handle, election_timeout, driver.lost_state.founders.clone());
         handle
     }
 
@@ -139,8 +139,8 @@ impl ClientEnds {
     ) -> Forwarder {
         let node = OwnNode {
             proposer: self.proposer.clone(),
-            view: driver.view.subscribe(),
-            members: Arc::clone(&driver.removal.members),
+            view: driver.clients.view.subscribe(),
+            members: Arc::clone(driver.members.shown()),
             outcomes: Arc::clone(&applier.outcomes),
             standing: Arc::clone(&self.shown.comparison.standing),
             known: self.shown.known,

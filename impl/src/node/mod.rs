@@ -22,9 +22,9 @@ use tracing::{Instrument, Span, info_span, warn};
 
 use crate::client::handle::Handle;
 use crate::disk::DiskStorage;
+use crate::driver::clients::reads::forget_leader;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
-use crate::driver::reads::forget_leader;
 use crate::driver::{Drive, Driver};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
@@ -310,7 +310,7 @@ fn spawn(
     stops: watch::Sender<Option<StopReason>>,
     span: Span,
 ) -> JoinHandle<()> {
-    let notice = StopNotice { view: driver.view.clone(), stops };
+    let notice = StopNotice { view: driver.clients.view.clone(), stops };
     let run = Drive::drive(driver);
     tokio::spawn(async move { notice.publish(run.await) }.instrument(span))
 }

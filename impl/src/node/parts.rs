@@ -4,26 +4,27 @@ use std::sync::Arc;
 
 use quorate_spec::{Effects, EntryId, Instant, Moment, Node, Protocol, ReadView, Sound};
 use quorate_sync::Published;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use super::builder::Builder;
 use super::client_ends::{ClientEnds, MachineEnds};
-use crate::driver::agreement::PeerAgreement;
-use crate::driver::changes::Changes;
+use crate::driver::clients::Clients;
+use crate::driver::clients::earlier_reads::EarlierReadsSearch;
+use crate::driver::clients::reads::ReadPath;
 use crate::driver::control::Control;
-use crate::driver::earlier_reads::EarlierReadsSearch;
-use crate::driver::leadership_transfers::Transfers;
-use crate::driver::old_copies::OldCopyWatch;
+use crate::driver::lost_state::LostState;
+use crate::driver::members::MemberWatch;
+use crate::driver::operators::Operators;
 use crate::driver::outbox::PacketOutbox;
-use crate::driver::reads::{ReadPath, ReadRounds};
-use crate::driver::removal::RemovalWatch;
 use crate::driver::snapshots::Snapshots;
+use crate::driver::stuck::StuckWatch;
 use crate::driver::upkeep::Upkeep;
+use crate::driver::upkeep::kept_log::KeptLog;
 use crate::driver::verifier::Verifier;
 use crate::driver::{Driver, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::{Applier, ApplyQueue, MachineParts};
-use crate::machine::pending::{PendingProposals, Proposer};
+use crate::machine::pending::Proposer;
 use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::machine::snapshots::SnapshotResult;
@@ -204,47 +205,42 @@ impl NodeParts {
         let Builder { id, limits, clock, scrub, past, .. } = self.settings;
         let StartedProtocol { protocol, node, random, now } = self.started;
         let metrics = &self.observer.metrics;
-        let mut upkeep = Upkeep::new(self.storage.chunks(), control, scrub, self.lost, metrics);
-        upkeep.founders = past.and_then(|past| past.founders);
-        upkeep.refuses_entry_1 = self.refuses_entry_1;
         let outbox =
             PacketOutbox::new(id, self.transport, limits.held_limit(), metrics.dropped.clone());
+
+        let kept_log = KeptLog::new(self.budget, &limits, &host);
+        let chunks = self.storage.chunks();
+        let upkeep =
+            Upkeep::new(host.clone(), control, Arc::clone(metrics), chunks, scrub, kept_log);
+        let founders = past.and_then(|past| past.founders);
+        let lost_state = LostState::new(self.lost, founders, self.refuses_entry_1, metrics);
+
         // Tells this run of the node from its earlier ones.
         let run = host.unique();
         let stored = delivery.is_durable().then(|| self.published.last_applied());
+        let earlier_reads = EarlierReadsSearch::new(&node, stored, &protocol.params, now);
 
         Driver {
-            inputs,
-            was_lone_proposal: false,
+            clients: Clients::new(run, earlier_reads, self.published, self.first_view),
+            members: MemberWatch::new(&node, run, self.book),
             snapshots: Snapshots::new(node.log().base().index),
+            stuck: StuckWatch::new(&protocol.params, now),
             fetches: Fetches::new(&limits),
-            outbox,
-            pending: PendingProposals::default(),
-            changes: Changes::default(),
-            transfers: Transfers::default(),
-            reads: ReadRounds::new(run),
-            earlier_reads: EarlierReadsSearch::new(&node, stored, &protocol.params, now),
+            operators: Operators::default(),
             effects: Effects::default(),
-            awaited_commit: None,
-            logged_bytes: 0,
-            compacted_padding: 0,
-            budget: self.budget,
-            upkeep,
-            removal: RemovalWatch::new(&node, self.book.clone()),
-            old_copies: OldCopyWatch::new(&node, run, self.book.clone()),
-            agreement: PeerAgreement::new(self.book),
-            next_stuck_handover: now,
-            protocol,
-            node,
-            limits,
-            clock,
-            random,
             storage: self.storage,
-            delivery,
-            published: self.published,
-            view: watch::Sender::new(self.first_view),
             observer: self.observer,
             verifier: self.verifier,
+            protocol,
+            node,
+            inputs,
+            clock,
+            random,
+            outbox,
+            delivery,
+            lost_state,
+            upkeep,
+            limits,
             host,
         }
     }

@@ -35,13 +35,13 @@ The [glossary](docs/reference/glossary.md) defines *old copy*, *evidence* and *t
 | which addresses to try, and when a copied directory drops its saved addresses | `peers/routes.rs`, `peers/relocation.rs` |
 | to ignore a peer with other session limits; the limits for unknown peers | `peers/agreement.rs`, `peers/book.rs` |
 | the cluster's name, the versions and the certificates in a handshake | `tcp/greeting.rs`, `tcp/tls.rs` |
-| to ignore and report a reply in which a follower lacks an entry that it has acknowledged | `driver/old_copies.rs` |
-| that this node was removed, and refuses clients | `driver/removal.rs` |
-| which reads share a round, and that the ids of reads differ across restarts | `driver/reads.rs` |
-| when a stuck, blocked or less preferred leader hands over, and to whom | `driver/stuck.rs`, `driver/leadership_transfers.rs`, `client/preferred.rs` |
-| the state machine's own schedule of snapshots; how much log a leader keeps for a catch-up; how much of a small disk the log may use before a follower stops taking entries | `machine/schedule.rs`, `driver/kept_log.rs`, `driver/log_room.rs` |
-| whom a node asks for a lost snapshot; snapshots while founders choose their first state, or members change; the periodic scan for corruption | `client/snapshot_requests.rs`, `driver/upkeep.rs`, `driver/scrub.rs` |
-| whether a new member is fit to join, whether the new voters have a majority that answers, and when the cluster's feature level rises | `client/membership.rs`, `driver/roll_call.rs`, `client/raise_level.rs` |
+| to ignore and report a reply in which a follower lacks an entry that it has acknowledged | `driver/members/old_copies.rs` |
+| that this node was removed, and refuses clients | `driver/members/removal.rs` |
+| which reads share a round, and that the ids of reads differ across restarts | `driver/clients/reads.rs` |
+| when a stuck, blocked or less preferred leader hands over, and to whom | `driver/stuck.rs`, `driver/operators/leadership_transfers.rs`, `client/preferred.rs` |
+| the state machine's own schedule of snapshots; how much log a leader keeps for a catch-up; how much of a small disk the log may use before a follower stops taking entries | `machine/schedule.rs`, `driver/upkeep/kept_log.rs`, `driver/upkeep/log_room.rs` |
+| whom a node asks for a lost snapshot; snapshots while founders choose their first state, or members change; the periodic scan for corruption | `client/snapshot_requests.rs`, `driver/lost_state.rs`, `driver/upkeep/scrub.rs` |
+| whether a new member is fit to join, whether the new voters have a majority that answers, and when the cluster's feature level rises | `client/membership.rs`, `driver/operators/roll_call.rs`, `client/raise_level.rs` |
 | whether a command is a repetition; forwarding to the leader; when the pieces of a long command are dropped | `machine/sessions`, `transport/forward`, `client/abandoned.rs` |
 | whether a log ends in a torn write or is damaged; whether a durable store fits its log | `disk`, `machine/durable.rs` |
 

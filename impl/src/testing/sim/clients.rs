@@ -12,7 +12,7 @@ use super::operations::members;
 use super::world::SimWorld;
 use crate::client::handle::Handle;
 use crate::client::session::Session;
-use crate::driver::reads::ReadLevel;
+use crate::driver::clients::reads::ReadLevel;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions::pieces::PIECE;
 use crate::machine::{Applied, Response};

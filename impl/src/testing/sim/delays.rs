@@ -14,7 +14,7 @@ use super::plan::E;
 use super::workload::BuiltInWorkload;
 use super::world::SimWorld;
 use super::{clients, faults, run_scene};
-use crate::driver::reads::ReadLevel;
+use crate::driver::clients::reads::ReadLevel;
 
 const BROKEN: &str = "connections that broke under a forwarded command";
 const LATE: &str = "reads that were answered very late";

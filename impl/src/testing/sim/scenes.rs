@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::clients::{read_once, write_at};
 use super::plan::E;
 use super::world::SimWorld;
-use crate::driver::reads::ReadLevel;
+use crate::driver::clients::reads::ReadLevel;
 
 /// Writes enough for a snapshot and reads a few times. Nothing fails except by the plan's crash.
 pub(super) async fn script(world: &Arc<SimWorld>) {

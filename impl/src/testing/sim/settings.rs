@@ -18,7 +18,7 @@ use super::server::SimServer;
 use super::workload::BuiltInWorkload;
 use super::world::{SimWorld, Trap};
 use super::{clients, faults, operations, run_scene};
-use crate::driver::reads::ReadLevel;
+use crate::driver::clients::reads::ReadLevel;
 use crate::runtime::clock::Clock;
 use crate::runtime::safeguards::Safeguard;
 

@@ -13,7 +13,7 @@ use super::history::ClientHistory;
 use super::machine::END_OF_NAME;
 use super::typed::text;
 use crate::client::session::Session;
-use crate::driver::reads::ReadLevel;
+use crate::driver::clients::reads::ReadLevel;
 use crate::machine::{Response, StateMachine};
 use crate::runtime::lock::lock;
 

@@ -5,10 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_spec::{Configuration, Duration, Index, NodeId, Target, Term};
+use quorate_spec::{Configuration, Duration, Index, Node, NodeId, Params, Target, Term};
 
-use super::Driver;
-use crate::runtime::host::NodeHost;
+use crate::driver::snapshots::Snapshots;
 
 /// What a leader has heard from the other members, at one moment.
 #[derive(Clone, Debug)]
@@ -38,15 +37,14 @@ pub(crate) enum Shortfall {
     Behind(BTreeSet<NodeId>),
 }
 
-impl<H: NodeHost> Driver<H> {
+impl RollCall {
     /// `None` unless the node leads.
-    pub(super) fn roll_call(&self) -> Option<RollCall> {
-        let node = &self.node;
+    pub(super) fn of(node: &Node, params: &Params, snapshots: &Snapshots) -> Option<RollCall> {
         let leadership = node.leadership()?;
 
         let peers = leadership.peers.iter().filter(|(id, _)| **id != node.id());
         let peers = peers.map(|(id, peer)| {
-            let is_whole = self.snapshots.request_of(*id).is_none();
+            let is_whole = snapshots.request_of(*id).is_none();
             let match_index = if is_whole { peer.match_index } else { Index::ZERO };
             (*id, PeerAnswer { round: peer.heard.round, match_index })
         });
@@ -56,15 +54,13 @@ impl<H: NodeHost> Driver<H> {
         Some(RollCall {
             term: node.current_term(),
             configuration: node.log().configuration().clone(),
-            election_timeout: self.protocol.params.election_timeout,
+            election_timeout: params.election_timeout,
             round: leadership.round,
             commit_index: node.commit_index(),
             peers: peers.chain([(node.id(), own)]).collect(),
         })
     }
-}
 
-impl RollCall {
     /// From now on, a voter counts only if it has this committed entry too.
     pub(crate) fn demand(&mut self, committed: Index) {
         self.commit_index = self.commit_index.max(committed);

@@ -9,7 +9,7 @@ use crate::runtime::safeguards::Safeguard;
 
 /// The driver's copy of what the peers have said. A peer names its settings before its first packet.
 pub(crate) struct PeerAgreement {
-    pub(super) book: Option<AddressBook>,
+    pub(crate) book: Option<AddressBook>,
     /// See [`AddressBook::has_changed`].
     changes: u64,
     pub(super) standing: Standing,
@@ -21,7 +21,7 @@ impl PeerAgreement {
     }
 
     /// Reads what the peers have said by now.
-    pub(super) fn refresh(&mut self) {
+    pub(crate) fn refresh(&mut self) {
         if let Some(book) = &self.book
             && book.has_changed(&mut self.changes)
         {
@@ -30,24 +30,24 @@ impl PeerAgreement {
     }
 
     /// Whether this peer would apply other commands than this node, or one of the two is an old copy.
-    pub(super) fn refuses(&mut self, me: NodeId, peer: NodeId) -> bool {
+    pub(crate) fn refuses(&mut self, me: NodeId, peer: NodeId) -> bool {
         self.refresh();
         self.standing.other_sessions.contains(&peer) || self.has_old_copy(me, peer)
     }
 
-    pub(super) fn has_old_copy(&self, me: NodeId, peer: NodeId) -> bool {
+    pub(crate) fn has_old_copy(&self, me: NodeId, peer: NodeId) -> bool {
         let old_copies = &self.standing.old_copies;
         (old_copies.contains(&me) || old_copies.contains(&peer))
             && Safeguard::RefusesOldCopies.is_on()
     }
 
     /// Whether that node has lost votes or entries, as far as any member knows.
-    pub(super) fn objects_to(&self, id: NodeId) -> bool {
+    pub(crate) fn objects_to(&self, id: NodeId) -> bool {
         self.book.as_ref().is_some_and(|book| book.objection_to(id).is_some())
     }
 
     /// Whether all members keep the promise that the lease assumes.
-    pub(super) fn allows_lease(&self, node: &Node, now: Instant) -> bool {
+    pub(crate) fn allows_lease(&self, node: &Node, now: Instant) -> bool {
         let event = PromiseEvent::Publishing(now, node.log().configuration());
         self.book.as_ref().is_none_or(|it| it.keep_promises(event) == PromiseAction::Proceed)
     }

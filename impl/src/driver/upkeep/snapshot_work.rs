@@ -1,16 +1,16 @@
-//! Tells [`Snapshots`](super::snapshots::Snapshots) what happens, and performs its actions.
+//! Tells [`Snapshots`](crate::driver::snapshots::Snapshots) what happens, and performs its actions.
 
 use std::io;
 
-use quorate_spec::{AddedInput, AnyInput, EntryId, Index, Input, NodeId};
+use quorate_spec::{AddedInput, AnyInput, EntryId, Index, Input, Instant, NodeId};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-use super::Driver;
-use super::snapshots::{Facts, SnapshotAction, SnapshotEvent, SnapshotSettings};
-use super::upkeep::UpkeepEvent;
+use super::UpkeepEvent;
+use crate::driver::Driver;
 use crate::driver::errors::{StopReason, Stopped};
+use crate::driver::snapshots::{Facts, SnapshotAction, SnapshotEvent, SnapshotSettings};
 use crate::machine::snapshots::TakenSnapshot;
 use crate::runtime::host::NodeHost;
 use crate::storage::Storage;
@@ -35,13 +35,12 @@ const NO_ROOM: &str = "the disk has no room for it. Make room, and try again aft
 
 impl<H: NodeHost> Driver<H> {
     /// Does what is due after any event of the driver.
-    pub(super) fn poll_snapshots(&mut self) -> Result<(), StopReason> {
+    pub(in crate::driver) fn poll_snapshots(&mut self) -> Result<(), StopReason> {
         self.check_transfers()?;
 
         let was_held = self.snapshots.holds_log();
         loop {
-            self.watch_room();
-            self.watch_catch_ups();
+            self.measure_log();
             let Some(action) = self.decide(SnapshotEvent::Poll).pop() else { break };
             self.act(action, Err(NO_ROOM))?;
         }
@@ -52,12 +51,53 @@ impl<H: NodeHost> Driver<H> {
         Ok(())
     }
 
-    pub(super) fn tell_snapshots(&mut self, event: SnapshotEvent) -> Result<(), StopReason> {
+    fn measure_log(&mut self) {
+        let node = &self.node;
+        let compacted = self.snapshots.compacted();
+        let now = self.event_time();
+        self.upkeep.watch_room(self.delivery.is_durable(), compacted, node.commit_index(), now);
+
+        let params = &self.protocol.params;
+        self.upkeep.kept_log.watch_catch_ups(node, params, &self.snapshots, &*self.clock);
+    }
+
+    /// The time of the event's first step, which spares a look at the clock.
+    fn event_time(&self) -> Instant {
+        self.observer.woken().unwrap_or_else(|| self.clock.now())
+    }
+
+    /// The asking task may have ended, so a failed answer is ignored.
+    pub(in crate::driver) fn upkeep_event(&mut self, event: UpkeepEvent) -> Result<(), StopReason> {
+        match event {
+            UpkeepEvent::Damaged(remedy) => self.tell_snapshots(SnapshotEvent::Damaged(remedy))?,
+            UpkeepEvent::Rewritten(last, Ok(())) => {
+                self.tell_snapshots(SnapshotEvent::Rewritten { last, is_durable: true })?;
+            }
+            UpkeepEvent::Rewritten(last, Err(error)) => {
+                warn!(index = last.0, %error, "the snapshot could not be written again");
+                self.upkeep.snapshot_not_stored();
+                let event = SnapshotEvent::Rewritten { last, is_durable: false };
+                self.tell_snapshots_of(event, Err(&error.to_string()))?;
+            }
+            UpkeepEvent::Swept => {}
+            UpkeepEvent::Lack(answer) => drop(answer.send(self.lack())),
+            UpkeepEvent::Supply(peer, lack, answer) => {
+                let helps = self.supplies(peer, lack)?;
+                let _ = answer.send(helps);
+            }
+        }
+        Ok(())
+    }
+
+    pub(in crate::driver) fn tell_snapshots(
+        &mut self,
+        event: SnapshotEvent,
+    ) -> Result<(), StopReason> {
         self.tell_snapshots_of(event, Err(NO_ROOM))
     }
 
     /// `state` is the event's snapshot, or what operators hear if it has failed.
-    pub(super) fn tell_snapshots_of(
+    pub(in crate::driver) fn tell_snapshots_of(
         &mut self,
         event: SnapshotEvent,
         state: Result<&MachineState, &str>,
@@ -73,7 +113,10 @@ impl<H: NodeHost> Driver<H> {
         actions.into_iter().try_for_each(|action| self.act(action, state))
     }
 
-    pub(super) fn snapshot_taken(&mut self, taken: TakenSnapshot) -> Result<(), StopReason> {
+    pub(in crate::driver) fn snapshot_taken(
+        &mut self,
+        taken: TakenSnapshot,
+    ) -> Result<(), StopReason> {
         if let Some(room) = &mut self.upkeep.room {
             room.snapshot_ended(self.upkeep.chunks.bytes());
         }
@@ -90,12 +133,11 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 
-    pub(super) fn operator_wants_snapshot(
+    pub(in crate::driver) fn operator_wants_snapshot(
         &mut self,
         answer: SnapshotAnswer,
     ) -> Result<(), StopReason> {
-        self.upkeep.operators.retain(|(_, answer)| !answer.is_closed());
-        self.upkeep.operators.push((self.published.last_applied(), answer));
+        self.operators.await_snapshot(self.clients.published.last_applied(), answer);
 
         let why = if self.delivery.lacks_state {
             "the node has lost its snapshot, and waits for a peer to send one"
@@ -123,9 +165,9 @@ impl<H: NodeHost> Driver<H> {
     fn decide(&mut self, event: SnapshotEvent) -> Vec<SnapshotAction> {
         let log = self.node.log();
         let room = self.upkeep.room.as_ref();
-        let length = self.log_length();
+        let length = self.upkeep.kept_log.length(&self.node, room);
         // While the founders choose, they may yet reject this machine's state.
-        let is_choosing = self.upkeep.choosing.is_some();
+        let is_choosing = self.lost_state.founders_choose();
 
         let facts = Facts {
             settings: SnapshotSettings {
@@ -133,15 +175,15 @@ impl<H: NodeHost> Driver<H> {
                 is_durable: self.delivery.is_durable(),
                 can_rewrite: room.is_some(),
                 is_on: self.limits.entries_per_snapshot != u64::MAX,
-                introduces: self.agreement.book.is_some(),
+                introduces: self.members.agreement.book.is_some(),
             },
             node: &self.node,
-            now: self.observer.woken().unwrap_or_else(|| self.clock.now()),
-            applied: if is_choosing { Index::ZERO } else { self.published.last_applied() },
+            now: self.event_time(),
+            applied: if is_choosing { Index::ZERO } else { self.clients.published.last_applied() },
             needs_room: room.and_then(|it| it.due),
             is_full: room.is_some_and(|it| it.left == 0),
             is_long: &|| length.bound().is_some(),
-            catches_up: &|peer| self.upkeep.catch_ups.contains(peer),
+            catches_up: &|peer| self.upkeep.kept_log.catches_up(peer),
             is_sendable: &|| sendable(&*self.storage, log.base()).is_some(),
             moved: &|peer| self.outbox.moved(peer),
         };
@@ -163,9 +205,11 @@ impl<H: NodeHost> Driver<H> {
             SnapshotAction::Keep => self.submit_snapshot(snapshot()),
             SnapshotAction::Rewrite => self.rewrite_snapshot(snapshot()),
             SnapshotAction::Restore => self.delivery.restore(snapshot()),
-            SnapshotAction::Answer { last, is_durable: true } => self.answer_snapshot(last, None),
+            SnapshotAction::Answer { last, is_durable: true } => {
+                self.operators.answer_snapshot(last, None)
+            }
             SnapshotAction::Answer { last, is_durable: false } => {
-                self.answer_snapshot(last, Some(state.err().unwrap_or(NO_ROOM)));
+                self.operators.answer_snapshot(last, Some(state.err().unwrap_or(NO_ROOM)));
             }
         }
 
@@ -183,7 +227,9 @@ impl<H: NodeHost> Driver<H> {
                 let reason = "it has no intact snapshot for its peers";
                 warn!(%to, reason, "the node hands its leadership over");
             }
-            AnyInput::Base(Input::SnapshotTaken { index }) => self.warn_of_cut(index),
+            AnyInput::Base(Input::SnapshotTaken { index }) => {
+                self.upkeep.kept_log.warn_of_cut(&self.node, self.upkeep.room.as_ref(), index);
+            }
             _ => {}
         }
 
@@ -206,34 +252,22 @@ impl<H: NodeHost> Driver<H> {
     fn rewrite_snapshot(&self, state: MachineState) {
         let last = state.last.index;
         let no_thread = Err(io::Error::other("the system has no thread left"));
-        self.in_background(
+        self.upkeep.in_background(
             move |files| UpkeepEvent::Rewritten(last, files.rewrite(state)),
             UpkeepEvent::Rewritten(last, no_thread),
         );
     }
 
-    /// Answers the operators for whom a snapshot up to `last` is enough.
-    fn answer_snapshot(&mut self, last: Index, failure: Option<&str>) {
-        for (_, answer) in self.upkeep.operators.extract_if(.., |(at, _)| *at <= last) {
-            let outcome = match failure {
-                Some(why) => Err(SnapshotError::Failed(why.to_owned())),
-                None => Ok(last),
-            };
-            // The operator may have stopped waiting.
-            let _ = answer.send(outcome);
-        }
-    }
-
-    pub(super) fn submit_snapshot(&mut self, state: MachineState) {
+    pub(in crate::driver) fn submit_snapshot(&mut self, state: MachineState) {
         if !state.bytes.is_stub() {
-            self.budget.set_state(state.bytes.len());
+            self.upkeep.kept_log.budget.set_state(state.bytes.len());
         }
         self.storage.keep(state);
     }
 }
 
 /// The stored snapshot up to `last`, if a peer can restore it.
-pub(super) fn sendable(storage: &dyn Storage, last: EntryId) -> Option<StateBytes> {
+pub(in crate::driver) fn sendable(storage: &dyn Storage, last: EntryId) -> Option<StateBytes> {
     let state = storage.state(last)?;
     Some(state.bytes).filter(|bytes| !bytes.is_stub() && !bytes.damage().is_reported())
 }

@@ -5,13 +5,10 @@
 //! But every entry that the node has shown was committed, so the index of any linearizable read covers them all.
 //! The node asks for such an index once, as soon as it knows a leader.
 
-use quorate_spec::{Duration, Index, Input, Instant, Node, Params};
+use quorate_spec::{Duration, Index, Instant, Node, Params, Token};
 use tokio::sync::watch;
 
-use super::Driver;
-use super::errors::StopReason;
-use crate::runtime::host::NodeHost;
-use crate::storage::record::ContentSource;
+use super::reads::ReadRounds;
 
 /// For so many election timeouts after the start, stale reads wait. That is enough for an election.
 const PATIENCE: u64 = 5;
@@ -33,6 +30,8 @@ pub(crate) struct EarlierReadsSearch {
     known: watch::Sender<EarlierReads>,
     overdue: Instant,
     next_round: Instant,
+    /// The least time between two rounds.
+    pause: Duration,
 }
 
 impl EarlierReadsSearch {
@@ -47,51 +46,44 @@ impl EarlierReadsSearch {
         };
 
         let overdue = now.after(Duration(params.election_timeout.0.saturating_mul(PATIENCE)));
-        EarlierReadsSearch { known: watch::Sender::new(known), overdue, next_round: now }
+        EarlierReadsSearch {
+            known: watch::Sender::new(known),
+            overdue,
+            next_round: now,
+            pause: params.heartbeat_interval,
+        }
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<EarlierReads> {
         self.known.subscribe()
     }
 
-    fn end_with(&self, index: Option<Index>) {
+    /// Begins a round of reads without a client, if one is due.
+    pub(super) fn next_read(
+        &mut self,
+        reads: &mut ReadRounds,
+        may_read: bool,
+        now: Instant,
+    ) -> Option<Token> {
+        if now >= self.overdue && *self.known.borrow() == EarlierReads::Awaited {
+            self.known.send_replace(EarlierReads::Unknown);
+        }
+        if !may_read || now < self.next_round {
+            return None;
+        }
+
+        let token = reads.ask_without_clients()?;
+        self.next_round = now.after(self.pause);
+        Some(token)
+    }
+
+    pub(super) fn end_with(&self, index: Option<Index>) {
         if let Some(index) = index.filter(|_| !self.has_ended()) {
             self.known.send_replace(EarlierReads::UpTo(index));
         }
     }
 
-    fn has_ended(&self) -> bool {
+    pub(super) fn has_ended(&self) -> bool {
         matches!(*self.known.borrow(), EarlierReads::UpTo(_))
-    }
-}
-
-impl<H: NodeHost> Driver<H> {
-    /// Takes the index of the first linearizable read as the bound. Starts a read if no client does.
-    pub(super) fn bound_earlier_reads(&mut self) -> Result<(), StopReason> {
-        let search = &mut self.earlier_reads;
-        search.end_with(self.reads.first_index());
-        if search.has_ended() {
-            return Ok(());
-        }
-
-        let now = self.clock.now();
-        if now >= search.overdue && *search.known.borrow() == EarlierReads::Awaited {
-            search.known.send_replace(EarlierReads::Unknown);
-        }
-
-        let members = &self.removal.members;
-        let may_read =
-            self.node.leader().is_some() && !members.is_removed() && !members.is_old_copy();
-        if !may_read || now < search.next_round {
-            return Ok(());
-        }
-        let Some(token) = self.reads.ask_without_clients() else { return Ok(()) };
-        search.next_round = now.after(self.protocol.params.heartbeat_interval);
-
-        let now = self.take_step(Input::Read(token), ContentSource::Protocol)?;
-        self.transmit(now)?;
-        // A sole voter answers in the same step.
-        self.earlier_reads.end_with(self.reads.first_index());
-        Ok(())
     }
 }

@@ -9,15 +9,16 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_spec::{Body, Duration, Entries, Index, Instant};
+use quorate_spec::{Body, Duration, Entries, Index, Instant, Params};
 use tracing::warn;
 
-use super::Driver;
 use super::kept_log::LogBound;
 use super::shortage::Shortage;
-use super::upkeep::UpkeepEvent;
+use super::{Upkeep, UpkeepEvent};
 use crate::machine::sessions::pieces::PIECE;
+use crate::runtime::clock::Clock;
 use crate::runtime::host::NodeHost;
+use crate::runtime::limits::Limits;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::space::Space;
 use crate::storage::stored_files::StoredFiles;
@@ -32,7 +33,7 @@ const WARNING_PAUSE: Duration = Duration(600_000_000_000);
 
 /// What the driver knows of the room for its log.
 #[derive(Debug)]
-pub(super) struct LogRoom {
+pub(crate) struct LogRoom {
     space: Arc<Space>,
     /// The last compaction that has counted, and all bytes that were logged until then.
     compacted: (Index, u64),
@@ -100,17 +101,48 @@ impl LogRoom {
         self.due?;
         Some(if self.space.lacks_files() { LogBound::OpenFiles } else { LogBound::Disk })
     }
+
+    /// While the log waits, a request with entries counts as lost. One in each heartbeat interval becomes a
+    /// heartbeat, which keeps the leader in office. An answer to each would make the leader repeat it at once.
+    pub(crate) fn without_entries(
+        &mut self,
+        mut packet: Packet,
+        params: &Params,
+        clock: &dyn Clock,
+    ) -> Option<Packet> {
+        if packet.records.is_empty() {
+            return Some(packet);
+        }
+        let Body::AppendEntries { entries, .. } = &mut packet.envelope.message.body else {
+            return Some(packet);
+        };
+
+        let now = clock.now();
+        if now < self.next_answer {
+            return None;
+        }
+        self.next_answer = now.after(params.heartbeat_interval);
+
+        *entries = Entries::default();
+        packet.records = Vec::new();
+        Some(packet)
+    }
 }
 
-impl<H: NodeHost> Driver<H> {
-    pub(super) fn watch_room(&mut self) {
-        let Some(room) = &mut self.upkeep.room else { return };
-        let state = if self.delivery.is_durable() { 0 } else { self.budget.state() };
+impl<H: NodeHost> Upkeep<H> {
+    /// `compacted` is the last entry of the latest compaction. The snapshots of a durable machine need no room.
+    pub(super) fn watch_room(
+        &mut self,
+        is_durable: bool,
+        compacted: Index,
+        commit: Index,
+        now: Instant,
+    ) {
+        let Some(room) = &mut self.room else { return };
+        let state = if is_durable { 0 } else { self.kept_log.budget.state() };
         room.space.state.store(state, Relaxed);
 
-        let compacted = self.snapshots.compacted();
-        let commit = self.node.commit_index();
-        let is_due = room.measure(compacted, self.upkeep.chunks.bytes());
+        let is_due = room.measure(compacted, self.chunks.bytes());
         if is_due && commit > compacted {
             room.due.get_or_insert(commit);
         }
@@ -119,39 +151,22 @@ impl<H: NodeHost> Driver<H> {
             self.free_chunks(ChunkStore::abandon_transfers);
         }
         self.count_healed_chunks();
-        self.warn_of_small_disk();
+        self.warn_of_small_disk(now);
     }
 
     fn count_healed_chunks(&self) {
-        let healed = self.upkeep.chunks.take_healed();
+        let healed = self.chunks.take_healed();
         if healed > 0 {
-            self.observer.metrics.stored.damages.inc_by(healed);
-            self.observer.metrics.stored.repairs.inc_by(healed);
+            self.metrics.stored.damages.inc_by(healed);
+            self.metrics.stored.repairs.inc_by(healed);
         }
     }
 
-    /// Counts a snapshot that the storage could not write, and gives its room back. The storage has tried that
-    /// too, but the driver may still have held the snapshot then.
-    pub(super) fn snapshot_not_stored(&self) {
-        self.observer.metrics.snapshots_failed.inc();
-        self.free_chunks(ChunkStore::sweep);
-    }
-
-    fn free_chunks(&self, sweep: fn(&ChunkStore)) {
-        let chunks = self.upkeep.chunks.clone();
-        let work = move |_: &dyn StoredFiles| {
-            sweep(&chunks);
-            UpkeepEvent::Swept
-        };
-        self.in_background(work, UpkeepEvent::Swept);
-    }
-
-    fn warn_of_small_disk(&mut self) {
-        let Some(room) = &mut self.upkeep.room else { return };
-        let measured = room.space.lacking(self.upkeep.chunks.bytes());
-        let now = self.observer.woken().unwrap_or_else(|| self.clock.now());
+    fn warn_of_small_disk(&mut self, now: Instant) {
+        let Some(room) = &mut self.room else { return };
+        let measured = room.space.lacking(self.chunks.bytes());
         let lacking = room.shortage.confirm(measured, room.space.segment, now);
-        self.observer.metrics.stored.disk_lacking_bytes.set(signed(lacking));
+        self.metrics.stored.disk_lacking_bytes.set(signed(lacking));
 
         if lacking > 0 && now >= room.next_warning {
             room.next_warning = now.after(WARNING_PAUSE);
@@ -171,36 +186,14 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Whether a shortage waits for its confirmation. An idle sole voter has no other reason to wake up.
-    pub(super) fn doubts_room(&self) -> bool {
-        self.upkeep.room.as_ref().is_some_and(|room| room.shortage.is_in_doubt())
+    pub(crate) fn doubts_room(&self) -> bool {
+        self.room.as_ref().is_some_and(|room| room.shortage.is_in_doubt())
     }
 
     /// How many proposals the next write may have.
-    pub(super) fn proposals_per_write(&self) -> usize {
-        let left = self.upkeep.room.as_ref().map_or(u64::MAX, |room| room.left);
+    pub(crate) fn proposals_per_write(&self, limits: &Limits) -> usize {
+        let left = self.room.as_ref().map_or(u64::MAX, |room| room.left);
         let fit = usize::try_from(left / PIECE as u64).unwrap_or(usize::MAX);
-        self.limits.proposals_per_write.min(fit.max(16))
-    }
-
-    /// While the log waits, a request with entries counts as lost. One in each heartbeat interval becomes a
-    /// heartbeat, which keeps the leader in office. An answer to each would make the leader repeat it at once.
-    pub(super) fn within_room(&mut self, mut packet: Packet) -> Option<Packet> {
-        if !self.snapshots.holds_log() || packet.records.is_empty() {
-            return Some(packet);
-        }
-        let Some(room) = &mut self.upkeep.room else { return Some(packet) };
-        let Body::AppendEntries { entries, .. } = &mut packet.envelope.message.body else {
-            return Some(packet);
-        };
-
-        let now = self.clock.now();
-        if now < room.next_answer {
-            return None;
-        }
-        room.next_answer = now.after(self.protocol.params.heartbeat_interval);
-
-        *entries = Entries::default();
-        packet.records = Vec::new();
-        Some(packet)
+        limits.proposals_per_write.min(fit.max(16))
     }
 }

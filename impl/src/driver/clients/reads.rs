@@ -10,7 +10,7 @@ use quorate_sync::Published;
 use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 
-use crate::driver::earlier_reads::EarlierReads;
+use crate::driver::clients::earlier_reads::EarlierReads;
 use crate::driver::errors::Stopped;
 use crate::runtime::clock::Clock;
 

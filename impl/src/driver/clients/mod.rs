@@ -1,29 +1,86 @@
 //! Passes the proposals and the reads of clients to the protocol, many in each step.
 
-use quorate_spec::{Effects, Input, Instant, Refusal};
+pub(crate) mod earlier_reads;
+pub(crate) mod reads;
 
+use std::sync::Arc;
+
+use quorate_spec::{Effects, Input, Instant, ReadView, Refusal};
+use quorate_sync::Published;
+use tokio::sync::watch;
+
+use self::earlier_reads::EarlierReadsSearch;
+use self::reads::ReadRounds;
 use super::Driver;
 use crate::driver::errors::StopReason;
 use crate::machine::errors::ProposeError;
-use crate::machine::pending::{Proposal, refuse_unfit};
+use crate::machine::pending::{PendingProposals, Proposal, refuse_unfit};
 use crate::runtime::host::NodeHost;
 use crate::storage::record::{ContentSource, Payload};
+
+/// The clients that wait for the node, and what all clients see of it.
+pub(crate) struct Clients {
+    pub(super) pending: PendingProposals,
+    /// Whether the last batch of proposals had only one.
+    was_lone_proposal: bool,
+    pub(super) reads: ReadRounds,
+    pub(crate) earlier_reads: EarlierReadsSearch,
+    pub(super) published: Arc<Published>,
+    pub(crate) view: watch::Sender<ReadView>,
+}
+
+impl Clients {
+    /// `run` differs each time that the node starts.
+    pub(crate) fn new(
+        run: u64,
+        earlier_reads: EarlierReadsSearch,
+        published: Arc<Published>,
+        first_view: ReadView,
+    ) -> Clients {
+        Clients {
+            pending: PendingProposals::default(),
+            was_lone_proposal: false,
+            reads: ReadRounds::new(run),
+            earlier_reads,
+            published,
+            view: watch::Sender::new(first_view),
+        }
+    }
+
+    /// Publishes this view to readers. Returns whether its term or leader is new.
+    ///
+    /// Subscribers are not woken if only the end of the lease moved: that happens with every answer
+    /// of a peer.
+    pub(super) fn publish(&self, view: ReadView) -> bool {
+        self.published.publish(view);
+
+        let mut before = view;
+        self.view.send_if_modified(|shown| {
+            before = std::mem::replace(shown, view);
+            let keeps_lease = before.lease_until.is_some() && view.lease_until.is_some();
+            let is_otherwise_equal = ReadView { lease_until: view.lease_until, ..before } == view;
+            !(keeps_lease && is_otherwise_equal)
+        });
+        (before.term, before.leader) != (view.term, view.leader)
+    }
+}
 
 impl<H: NodeHost> Driver<H> {
     /// Without room, proposals stay in their queue.
     pub(super) fn has_room_for_proposals(&self) -> bool {
         self.node.unwritten().len() < self.limits.unwritten_writes
-            && self.pending.len() < self.limits.waiting_proposals
+            && self.clients.pending.len() < self.limits.waiting_proposals
             && !self.snapshots.holds_log()
     }
 
     /// Lets other clients propose first. Those that were answered together ask again together, and
     /// one write for all of them costs less than one for each. A lone client has nobody to wait for.
     pub(super) async fn gather_proposals(&mut self) {
-        let most = self.proposals_per_write();
+        let most = self.upkeep.proposals_per_write(&self.limits);
         let taken = &mut self.inputs.taken_proposals;
 
-        let is_lone_client = self.was_lone_proposal && taken.len() == 1 && self.pending.len() == 0;
+        let is_lone_client =
+            self.clients.was_lone_proposal && taken.len() == 1 && self.clients.pending.len() == 0;
         if !is_lone_client {
             tokio::task::yield_now().await;
         }
@@ -33,7 +90,7 @@ impl<H: NodeHost> Driver<H> {
         {
             taken.push(proposal);
         }
-        self.was_lone_proposal = taken.len() == 1;
+        self.clients.was_lone_proposal = taken.len() == 1;
     }
 
     /// Proposes everything taken from the clients' queue as one write.
@@ -62,7 +119,7 @@ impl<H: NodeHost> Driver<H> {
         let answers = self.inputs.taken_proposals.drain(..).map(|proposal| proposal.answer);
 
         match effects.proposed {
-            Some(proposed) => self.pending.proposed(proposed, answers.collect()),
+            Some(proposed) => self.clients.pending.proposed(proposed, answers.collect()),
             None => {
                 let error = error_for(&effects.refused);
                 for answer in answers {
@@ -103,16 +160,36 @@ impl<H: NodeHost> Driver<H> {
     /// Passes the waiting reads to the node, without sending anything to the peers yet. Returns the time of
     /// the last step, if there was one.
     fn ask_for_reads(&mut self) -> Result<Option<Instant>, StopReason> {
-        self.reads.queue(self.inputs.taken_reads.drain(..));
-        if self.removal.members.is_removed() || self.removal.members.is_old_copy() {
-            self.reads.refuse_all(Refusal::NotAVoter);
+        self.clients.reads.queue(self.inputs.taken_reads.drain(..));
+        if self.members.is_shut_out() {
+            self.clients.reads.refuse_all(Refusal::NotAVoter);
         }
 
         let mut asked_at = None;
-        while let Some(token) = self.reads.ask() {
+        while let Some(token) = self.clients.reads.ask() {
             asked_at = Some(self.take_step(Input::Read(token), ContentSource::Protocol)?);
         }
         Ok(asked_at)
+    }
+
+    /// Takes the index of the first linearizable read as the bound of the reads before this node's start. Starts a
+    /// read if no client does.
+    pub(super) fn bound_earlier_reads(&mut self) -> Result<(), StopReason> {
+        let Clients { earlier_reads, reads, .. } = &mut self.clients;
+        earlier_reads.end_with(reads.first_index());
+        if earlier_reads.has_ended() {
+            return Ok(());
+        }
+
+        let may_read = self.node.leader().is_some() && !self.members.is_shut_out();
+        let now = self.clock.now();
+        let Some(token) = earlier_reads.next_read(reads, may_read, now) else { return Ok(()) };
+
+        let now = self.take_step(Input::Read(token), ContentSource::Protocol)?;
+        self.transmit(now)?;
+        // A sole voter answers in the same step.
+        self.clients.earlier_reads.end_with(self.clients.reads.first_index());
+        Ok(())
     }
 }
 

@@ -9,8 +9,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};
 
-use super::control::Control;
-use super::upkeep::{UpkeepEvent, on_files, tell};
+use super::{UpkeepEvent, on_files, tell};
+use crate::driver::control::Control;
 use crate::runtime::host::NodeHost;
 use crate::runtime::safeguards::Safeguard;
 use crate::runtime::task::panics;

@@ -5,7 +5,7 @@ use tokio::sync::oneshot;
 use tracing::{Span, info, info_span, warn};
 
 use crate::driver::errors::ChangeError;
-use crate::driver::roll_call::names;
+use crate::driver::operators::roll_call::names;
 
 /// The channel to a waiting operator.
 pub(crate) type ChangeAnswer = oneshot::Sender<Result<(), ChangeError>>;

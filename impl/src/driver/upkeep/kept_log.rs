@@ -6,30 +6,35 @@
 //! always holds.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use quorate_spec::{Index, NodeId};
+use quorate_spec::{Index, Node, NodeId, Params};
 use tracing::warn;
 
-use super::Driver;
 use super::log_room::LogRoom;
-use super::roll_call::names;
-use crate::machine::schedule::SNAPSHOTS_KEPT_FOR_PEERS;
+use crate::driver::operators::roll_call::names;
+use crate::driver::snapshots::Snapshots;
+use crate::machine::schedule::{BYTES_PER_ENTRY, LogBudget, SNAPSHOTS_KEPT_FOR_PEERS};
+use crate::runtime::clock::Clock;
 use crate::runtime::host::NodeHost;
+use crate::runtime::limits::Limits;
 use crate::runtime::safeguards::Safeguard;
+use crate::storage::record::Record;
 
-/// The followers that have got a snapshot from this leader, and have not caught up since.
-#[derive(Debug, Default)]
-pub(super) struct CatchUps {
-    /// The last entry of each follower's snapshot.
-    snapshots: BTreeMap<NodeId, Index>,
+/// Measures the log, and knows the followers for which the leader keeps it.
+pub(crate) struct KeptLog {
+    pub(super) budget: Arc<LogBudget>,
+    most_entries: u64,
+    is_most_entries_set: bool,
+    /// The bytes of the entries that were written since the last compaction.
+    logged_bytes: u64,
+    /// [`LogBudget::padding`] at the last compaction.
+    compacted_padding: u64,
+    /// The followers that have got a snapshot from this leader, and have not caught up since. Each has the last
+    /// entry of its snapshot.
+    catch_ups: BTreeMap<NodeId, Index>,
     /// The bytes of the log when a snapshot was last on its way.
     backlog: u64,
-}
-
-impl CatchUps {
-    pub(super) fn contains(&self, peer: NodeId) -> bool {
-        self.snapshots.contains_key(&peer)
-    }
 }
 
 /// The log since the last compaction, and its limits.
@@ -43,7 +48,7 @@ pub(super) struct LogLength {
     is_most_entries_set: bool,
     most_bytes: u64,
     is_most_bytes_set: bool,
-    /// [`CatchUps::backlog`], if a follower catches up.
+    /// [`KeptLog::backlog`], if a follower catches up.
     backlog: Option<u64>,
     /// Whether the node knows the free space of its disk.
     knows_room: bool,
@@ -91,42 +96,72 @@ impl LogBound {
     }
 }
 
-impl<H: NodeHost> Driver<H> {
+impl KeptLog {
+    pub(crate) fn new(budget: Arc<LogBudget>, limits: &Limits, host: &impl NodeHost) -> KeptLog {
+        let most_entries = limits.entries_kept_for_peers;
+        KeptLog {
+            budget,
+            most_entries,
+            is_most_entries_set: most_entries != host.default_entries_kept(),
+            logged_bytes: 0,
+            compacted_padding: 0,
+            catch_ups: BTreeMap::new(),
+            backlog: 0,
+        }
+    }
+
+    pub(crate) fn logged(&mut self, records: &[Record]) {
+        self.logged_bytes +=
+            records.iter().map(|it| it.len() as u64 + BYTES_PER_ENTRY).sum::<u64>();
+    }
+
+    pub(crate) fn compacted(&mut self) {
+        self.logged_bytes = 0;
+        self.compacted_padding = self.budget.padding();
+    }
+
+    pub(super) fn catches_up(&self, peer: NodeId) -> bool {
+        self.catch_ups.contains_key(&peer)
+    }
+
     /// Notes which followers catch up.
-    pub(super) fn watch_catch_ups(&mut self) {
-        let CatchUps { snapshots, backlog } = &mut self.upkeep.catch_ups;
-        if snapshots.is_empty() && self.snapshots.transfers() == 0 {
+    pub(super) fn watch_catch_ups(
+        &mut self,
+        node: &Node,
+        params: &Params,
+        snapshots: &Snapshots,
+        clock: &dyn Clock,
+    ) {
+        if self.catch_ups.is_empty() && snapshots.transfers() == 0 {
             return;
         }
 
-        let node = &self.node;
         let base = node.log().base().index;
-        let now = self.clock.now();
-        let timeout = self.protocol.params.election_timeout;
-        snapshots.retain(|peer, _| self.snapshots.still_catches_up(*peer, node, now, timeout));
-        if snapshots.is_empty() {
-            *backlog = 0;
+        let now = clock.now();
+        let timeout = params.election_timeout;
+        self.catch_ups.retain(|peer, _| snapshots.still_catches_up(*peer, node, now, timeout));
+        if self.catch_ups.is_empty() {
+            self.backlog = 0;
         }
 
         // The log no longer continues an older snapshot.
-        for (peer, last) in self.snapshots.under_way(node).filter(|(_, last)| *last >= base) {
-            snapshots.insert(peer, last);
-            *backlog = self.logged_bytes;
+        for (peer, last) in snapshots.under_way(node).filter(|(_, last)| *last >= base) {
+            self.catch_ups.insert(peer, last);
+            self.backlog = self.logged_bytes;
         }
     }
 
     /// The log is about to be cut at `index`. Warns if that spoils a catch-up.
-    pub(super) fn warn_of_cut(&mut self, index: Index) {
-        let room_bound = self.upkeep.room.as_ref().and_then(LogRoom::bound);
-        let bound = self.log_length().bound().or(room_bound);
+    pub(super) fn warn_of_cut(&mut self, node: &Node, room: Option<&LogRoom>, index: Index) {
+        let room_bound = room.and_then(LogRoom::bound);
+        let bound = self.length(node, room).bound().or(room_bound);
 
-        let peers = self.node.leadership().map(|it| &it.peers);
+        let peers = node.leadership().map(|it| &it.peers);
         let matched = |peer| peers.and_then(|it| it.get(&peer)).map_or(index, |it| it.match_index);
         let is_spoiled = |peer: NodeId, last: Index| matched(peer).max(last) < index;
-        let snapshots = &mut self.upkeep.catch_ups.snapshots;
-        let spoiled = snapshots.iter().filter(|(peer, last)| is_spoiled(**peer, **last));
+        let spoiled = self.catch_ups.iter().filter(|(peer, last)| is_spoiled(**peer, **last));
         let spoiled: Vec<NodeId> = spoiled.map(|(peer, _)| *peer).collect();
-        snapshots.retain(|peer, _| !spoiled.contains(peer));
+        self.catch_ups.retain(|peer, _| !spoiled.contains(peer));
 
         if !spoiled.is_empty()
             && let Some(bound) = bound
@@ -139,22 +174,20 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 
-    pub(super) fn log_length(&self) -> LogLength {
-        let log = self.node.log();
-        let CatchUps { snapshots, backlog } = &self.upkeep.catch_ups;
-        let most_entries = self.limits.entries_kept_for_peers;
-        let catches_up = !snapshots.is_empty() && Safeguard::KeepsLogForCatchUps.is_on();
+    pub(super) fn length(&self, node: &Node, room: Option<&LogRoom>) -> LogLength {
+        let log = node.log();
+        let catches_up = !self.catch_ups.is_empty() && Safeguard::KeepsLogForCatchUps.is_on();
 
         LogLength {
             entries: log.last().index.0 - log.base().index.0,
             bytes: self.logged_bytes,
             padding: self.budget.padding() - self.compacted_padding,
-            most_entries,
-            is_most_entries_set: most_entries != self.host.default_entries_kept(),
+            most_entries: self.most_entries,
+            is_most_entries_set: self.is_most_entries_set,
             most_bytes: self.budget.kept_for_peers(),
             is_most_bytes_set: self.budget.is_set(),
-            backlog: if catches_up { Some(*backlog) } else { None },
-            knows_room: self.upkeep.room.as_ref().is_some_and(|room| room.left < u64::MAX),
+            backlog: if catches_up { Some(self.backlog) } else { None },
+            knows_room: room.is_some_and(|room| room.left < u64::MAX),
         }
     }
 }
@@ -162,7 +195,6 @@ impl<H: NodeHost> Driver<H> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::limits::Limits;
 
     const MIB: u64 = 1 << 20;
 
