@@ -19,6 +19,7 @@ mod explained;
 mod explore;
 mod failures;
 mod fewer_guesses;
+mod frozen;
 mod generated;
 mod guesses;
 mod hosts;

@@ -1,4 +1,4 @@
-//! The numbers of release 8's runs lead to the same states, although the model has gained steps and messages.
+//! The numbers of released runs lead to the same states, although the model and its types have changed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -55,9 +55,18 @@ impl SampleRun {
 
 #[test]
 fn the_steps_links_and_exports_of_release_8_reach_the_same_states() {
-    let lines = include_str!("fixtures/28d8bcc4/runs.txt").lines();
-    let samples: Vec<SampleRun> = lines.map(SampleRun::parse).collect();
-    assert!(samples.len() >= 50);
+    assert_same_ends(include_str!("fixtures/28d8bcc4/runs.txt"), 50);
+}
+
+/// These runs have many messages in flight, inquiries, snapshots, and messages that wait for a disk.
+#[test]
+fn the_steps_links_and_exports_of_release_16_reach_the_same_states() {
+    assert_same_ends(include_str!("fixtures/548223e5/runs.txt"), 12);
+}
+
+fn assert_same_ends(runs: &'static str, least: usize) {
+    let samples: Vec<SampleRun> = runs.lines().map(SampleRun::parse).collect();
+    assert!(samples.len() >= least);
 
     for sample in samples {
         let slice = slices::named(sample.cluster).unwrap();

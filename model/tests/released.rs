@@ -157,6 +157,8 @@ fn each_kind_of_failed_step_of_release_16_opens_from_its_file_and_from_json() {
                 .unwrap_or_else(|error| panic!("{name}: {error}"))
         });
         assert_eq!(story.step, from_json.step, "{name}");
+        let exported = ViolationStory::of_file(&story.export()).unwrap().unwrap();
+        assert_eq!(story.step, exported.step, "{name}");
 
         let [_, failed] = story.inputs.last().unwrap();
         assert!(failed.contains(input), "{name}: {failed}");

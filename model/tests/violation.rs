@@ -58,17 +58,49 @@ fn a_lease_that_is_too_long_is_explained_and_exported() {
 
 #[test]
 fn a_file_of_another_version_or_a_part_of_a_file_is_refused() {
-    let (folder, text) = (tempfile::tempdir().unwrap(), fixture("double-vote.trace"));
-    let (file, text) = (folder.path().join("copy"), fs::read_to_string(text).unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("copy");
     let refused = |text: &str| {
         fs::write(&file, text).unwrap();
         refusal(&["explore", "--trace", file.to_str().unwrap()])
     };
-    assert!(refused(&text.replacen("violation 1", "violation 2", 1)).contains("node's version"));
-    assert!(refused(&text[..text.len() - 9]).contains("copy it from the node again"));
-    assert!(refused(&format!("{text}00")).contains("copy it from the node again"));
-    fs::write(&file, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
-    assert_eq!(explained(&file, &[]), explained(&fixture("double-vote.trace"), &[]));
+
+    for name in ["double-vote.trace", "format-2.trace"] {
+        let text = fs::read_to_string(fixture(name)).unwrap();
+        assert!(refused(&text.replacen("violation ", "violation 3", 1)).contains("node's version"));
+        assert!(refused(&text[..text.len() - 9]).contains("copy it from the node again"));
+        assert!(refused(&format!("{text}00")).contains("copy it from the node again"));
+
+        fs::write(&file, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
+        assert_eq!(explained(&file, &[]), explained(&fixture(name), &[]));
+    }
+
+    let export = fs::read_to_string(fixture("format-2.json")).unwrap();
+    assert!(refused(&export.replacen("violation\": 2", "violation\": 3", 1)).contains("version"));
+    assert!(refused(&export.replace("commit_index", "commit")).contains("from the node again"));
+}
+
+#[test]
+fn the_samples_of_format_2_hold_the_same_double_vote() {
+    let text = explained(&fixture("format-2.trace"), &[]);
+    assert!(text.contains("VoteOncePerTerm, VoteStable, Refines (guard `vote_is_free`)"), "{text}");
+    assert!(!text.contains("damaged"), "{text}");
+    assert_eq!(explained(&fixture("format-2.json"), &[]), text);
+}
+
+#[test]
+fn format_2_depends_on_no_order_of_fields_and_skips_those_of_later_releases() {
+    let read = |text: &str| ViolationStory::of_file(text).unwrap().unwrap().step;
+    let export = fs::read_to_string(fixture("format-2.json")).unwrap();
+
+    // A `Value` sorts the fields by their names.
+    let mut fields: Value = export.parse().unwrap();
+    fields["monitor"]["node"]["later_field"] = 7.into();
+    let mut bytes = Vec::new();
+    ciborium::into_writer(&fields, &mut bytes).unwrap();
+
+    let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(read(&format!("quorate-violation 2\n{digits}")), read(&export));
 }
 
 /// One bit of a reply's term had flipped. Release 14 did not compare that term with its sender yet.
@@ -173,6 +205,15 @@ fn no_wrong_digit_makes_the_explanation_panic() {
         }
     }
     assert!(refused > 100, "{refused}");
+
+    // Most digits of format 2 belong to names.
+    let text = fs::read_to_string(fixture("format-2.trace")).unwrap();
+    let is_refused = |at: &usize| {
+        let mut damaged = text.clone();
+        damaged.replace_range(*at..=*at, "7");
+        matches!(ViolationStory::of_file(&damaged), Some(Err(_)))
+    };
+    assert!((0..text.len()).step_by(13).filter(is_refused).count() > 100);
 }
 
 #[test]

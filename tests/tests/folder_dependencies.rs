@@ -55,7 +55,7 @@ const CRATES: [(&str, &[&str]); 6] = [
         &["cluster", "links", "one_server", "search", "actors", "slices", "state_space", "server"],
     ),
     ("model/lab", &["math", "scenes", "simulation", "event_loop"]),
-    ("model/testbed", &["server", "rules", "draws"]),
+    ("model/testbed", &["server", "rules", "frozen", "draws"]),
 ];
 
 /// More folders than this are hard to remember.

@@ -163,7 +163,8 @@ impl Verifier {
 /// The content of the file: see [`BrokenStep::FILE_HEADER`]. It is not JSON, because linking serde_json
 /// breaks type inference in programs that compare numbers.
 fn file_text(step: &BrokenStep) -> String {
-    let bytes = postcard::to_allocvec(step).expect("every part of a step has a known length");
+    let mut bytes = Vec::new();
+    ciborium::into_writer(step, &mut bytes).expect("a vector takes every write");
     let lines: Vec<String> = bytes.chunks(48).map(hexadecimal).collect();
     let digits = lines.join("\n");
 

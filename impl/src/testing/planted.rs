@@ -87,7 +87,7 @@ fn saved_guard(node: &Handle) -> Option<&'static str> {
     let digits: String = lines.filter(|line| !line.starts_with('#')).collect();
     let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).ok();
     let bytes: Vec<u8> = (0..digits.len()).step_by(2).map(byte).collect::<Option<_>>()?;
-    let step: BrokenStep = postcard::from_bytes(&bytes).ok()?;
+    let step: BrokenStep = ciborium::from_reader(bytes.as_slice()).ok()?;
     assert_eq!(&step, node.verify_error()?.step());
     step.finding().guard
 }

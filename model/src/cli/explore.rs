@@ -388,6 +388,5 @@ fn explain(story: &ViolationStory, export: Option<&Path>) -> Result<u8, Usage> {
     }
 
     super::violation::print(story);
-    let json = serde_json::to_string_pretty(&story.step).expect("a step has no maps");
-    export.map_or(Ok(AS_DECLARED), |file| write(file, &json))
+    export.map_or(Ok(AS_DECLARED), |file| write(file, &story.export()))
 }

@@ -52,6 +52,7 @@ mod tours;
 mod trace;
 mod view;
 mod violation;
+mod violation_file;
 mod walk;
 
 use std::io;
@@ -95,7 +96,8 @@ pub(crate) use tally::capital;
 pub use tours::{Tour, with_tours};
 pub use trace::TraceWalk;
 pub use view::StateView;
-pub use violation::{ViolationFileError, ViolationStory};
+pub use violation::ViolationStory;
+pub use violation_file::ViolationFileError;
 pub use walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 
 /// The link to the state after these actions.

@@ -6,6 +6,7 @@ use quorate_lab::scenes;
 use quorate_spec::durable::{SnapshotWrite, Write};
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{EntryId, Envelope, Index, Node, NodeId, Role, Term};
+use quorate_testbed::frozen::Frozen;
 use quorate_testbed::server::narrate::{configuration, message, names};
 use quorate_testbed::server::{PRESENT, Server};
 use serde::Serialize;
@@ -36,8 +37,8 @@ pub struct StateView {
     pub sometimes: Vec<String>,
     /// An explanation for each false claim.
     pub explained: Vec<Explanation>,
-    /// A hash of the servers, messages, links and claims. Every build of the same specification
-    /// computes the same hash, so links can contain it.
+    /// A hash of the servers, messages, links and claims. Every release computes the same hash, so links
+    /// can contain it.
     pub fingerprint: String,
 }
 
@@ -310,7 +311,7 @@ fn message_view(state: &State, envelope: &Envelope) -> MessageView {
     MessageView {
         from: name(envelope.from),
         to: name(envelope.to),
-        kind: format!("{:?}", envelope.message.body.kind()),
+        kind: envelope.message.body.kind().text(),
         says: under_way(state, envelope),
     }
 }
@@ -318,9 +319,7 @@ fn message_view(state: &State, envelope: &Envelope) -> MessageView {
 /// A hash that does not depend on the build. It covers the servers, messages and links,
 /// but not the sentences about them.
 fn fingerprint(state: &State, claims: &[ClaimView]) -> String {
-    let broken: Vec<_> = claims.iter().filter(|v| !v.holds).map(|v| &v.claim).collect();
-    let servers: Vec<&Server> = state.servers.iter().map(|server| &**server).collect();
-    let net: Vec<&Envelope> = state.net.iter().map(|envelope| &**envelope).collect();
-    let text = format!("{:?}", (servers, net, state.budget, state.clocks, broken));
-    scenes::fingerprint(text.as_bytes())
+    let broken = claims.iter().filter(|verdict| !verdict.holds);
+    let broken = Vec::from_iter(broken.map(|verdict| verdict.claim.as_str()));
+    scenes::fingerprint(state.saved_text(&broken).as_bytes())
 }

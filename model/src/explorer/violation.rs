@@ -14,26 +14,10 @@ use quorate_spec::{
 use quorate_testbed::server::narrate::{self, configuration, message};
 
 use super::meaning;
+use super::violation_file::{self, ViolationFileError};
 
 /// No node puts more entries into one request. The checks visit each of them.
 const MOST_ENTRIES: u64 = 1 << 26;
-
-/// Why a file of a node cannot be explained.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum ViolationFileError {
-    /// The file has another version.
-    #[error("it has the format `{0}`: use the quorate-model of the node's version")]
-    Version(String),
-    /// The file is not as the node wrote it.
-    #[error("it is incomplete or was changed: copy it from the node again")]
-    Damaged,
-    /// This program's checks find no fault in the step.
-    #[error(
-        "the node found that {0}, but this program finds that {1}: copy the file again, or use the \
-         quorate-model of the node's version"
-    )]
-    Disagrees(String, String),
-}
 
 /// The explanation of a failed step.
 #[derive(Clone, Debug)]
@@ -59,29 +43,13 @@ impl ViolationStory {
     /// Explains the text of a file, or of its export as JSON. `None` if the file does not come from a node.
     #[must_use]
     pub fn of_file(text: &str) -> Option<Result<ViolationStory, ViolationFileError>> {
-        let text = text.trim_start_matches('\u{feff}').trim_start();
-        if let Ok(step) = serde_json::from_str(text) {
-            return Some(checked(step).map(explain));
-        }
-
-        let (name, _) = BrokenStep::FILE_HEADER.split_once(' ')?;
-        if text.starts_with(name) { Some(read(text).map(explain)) } else { None }
-    }
-}
-
-fn read(text: &str) -> Result<BrokenStep, ViolationFileError> {
-    let mut lines = text.lines().map(str::trim);
-    let header = lines.next().unwrap_or_default();
-    if header != BrokenStep::FILE_HEADER {
-        return Err(ViolationFileError::Version(header.escape_debug().take(40).collect()));
+        Some(violation_file::read(text)?.and_then(checked).map(explain))
     }
 
-    let digits: String = lines.filter(|line| !line.starts_with('#')).collect();
-    let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
-    match postcard::take_from_bytes(&bytes.ok_or(ViolationFileError::Damaged)?) {
-        Ok((step, [])) => checked(step),
-        _ => Err(ViolationFileError::Damaged),
+    /// All that the file contains, as JSON.
+    #[must_use]
+    pub fn export(&self) -> String {
+        violation_file::export(&self.step)
     }
 }
 

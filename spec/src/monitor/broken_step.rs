@@ -85,9 +85,8 @@ pub struct StepFinding {
 
 impl BrokenStep {
     /// The first line of a file with a step. Lines that begin with `#` are comments, and the rest is the
-    /// step in postcard's encoding, in hexadecimal digits. A change to any of its types needs a new number,
-    /// except a variant at the end of an enum.
-    pub const FILE_HEADER: &str = "quorate-violation 1";
+    /// step in CBOR, in hexadecimal digits. A new field of any of its types needs `serde(default)`.
+    pub const FILE_HEADER: &str = "quorate-violation 2";
 
     pub(super) fn new(monitor: Monitor, observed: Observation, finding: StepFinding) -> BrokenStep {
         BrokenStep { found: finding.to_string(), observed, monitor }

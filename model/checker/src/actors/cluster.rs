@@ -1,10 +1,13 @@
 //! The actor model as it is checked: Stateright's [`ActorModel`], and the record that no actor can see.
 
+use std::cmp::Ordering;
+use std::mem;
 use std::sync::Arc;
 
 use quorate_spec::property::ClaimSet;
 use quorate_spec::property::history::History;
 use quorate_spec::{Envelope, Message};
+use quorate_testbed::frozen;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::server::Server;
 use stateright::actor::{ActorModel, ActorModelAction, Id, LossyNetwork, Network};
@@ -173,6 +176,7 @@ impl Model for Actors {
     fn actions(&self, state: &ActorState, actions: &mut Vec<ActorAction>) {
         if !self.raft.is_stopped() {
             self.stateright.actions(state, actions);
+            sort_messages(actions);
         }
     }
 
@@ -210,6 +214,30 @@ impl Model for Actors {
 
     fn format_action(&self, action: &ActorAction) -> String {
         self.stateright.format_action(action)
+    }
+}
+
+/// Stateright lists the actions on one link in the order of `Body`'s variants. Saved step numbers need
+/// the order that every release has.
+fn sort_messages(actions: &mut [ActorAction]) {
+    let is_alike = |first: &ActorAction, second: &ActorAction| {
+        mem::discriminant(first) == mem::discriminant(second)
+            && carried(first).map(|(link, _)| link) == carried(second).map(|(link, _)| link)
+    };
+    for on_link in actions.chunk_by_mut(is_alike) {
+        on_link.sort_by(|first, second| match (carried(first), carried(second)) {
+            (Some((_, first)), Some((_, second))) => frozen::order(first, second),
+            _ => Ordering::Equal,
+        });
+    }
+}
+
+/// The link and the message of a delivery or a loss.
+fn carried(action: &ActorAction) -> Option<([Id; 2], &Message)> {
+    match action {
+        ActorModelAction::Deliver { src, dst, msg } => Some(([*src, *dst], msg)),
+        ActorModelAction::Drop(lost) => Some(([lost.src, lost.dst], &lost.msg)),
+        _ => None,
     }
 }
 

@@ -11,11 +11,12 @@ use quorate_spec::{
     Envelope, Index, Input, Instant, Log, Message, Node, NodeId, Snapshot, Stamp, Target, Term,
     Token,
 };
+use quorate_testbed::frozen;
 
 use super::bounds::{Inputs, TIMEOUT};
 use super::choices::Choices;
 use super::members::ME;
-use super::state::{Model, NOW, ROUND, State, quick_hash};
+use super::state::{Model, NOW, ROUND, State};
 
 /// The receiver of a message that has gone astray.
 const NOBODY: NodeId = NodeId(99);
@@ -91,7 +92,7 @@ impl<'a> Generator<'a> {
             node: &state.node,
             groups,
             senders: model.senders(state),
-            seed: quick_hash(state),
+            seed: frozen::hash(0, &(&state.node, &state.disk)),
         }
     }
 
@@ -203,7 +204,7 @@ impl<'a> Generator<'a> {
     /// it, so a hash chooses it.
     fn foreign(&self, choose: &Choices, salt: u64) -> u64 {
         let numbers = [1, NOW.0 + 1, NOW.0 + FAR];
-        let hash = quick_hash(&(self.seed, choose.number(), salt));
+        let hash = frozen::hash(0, &(self.seed, (choose.number(), salt)));
         numbers[(hash % numbers.len() as u64) as usize]
     }
 

@@ -12,6 +12,7 @@ use std::sync::{OnceLock, RwLock};
 
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
+use quorate_testbed::frozen::{self, Frozen};
 
 use crate::server::fingerprint::Fingerprint;
 
@@ -25,6 +26,8 @@ pub struct Interned<T: 'static>(&'static InternedValue<T>);
 
 struct InternedValue<T> {
     hash: u64,
+    /// The value's [`Internable::sort_key`], or else its hash.
+    sort_key: u64,
     /// Only the symmetry reduction needs it, and for seven servers it takes milliseconds.
     signature: OnceLock<u64>,
     fingerprint: OnceLock<Fingerprint>,
@@ -40,6 +43,11 @@ pub trait Internable: Eq + Hash + Send + Sync + Sized + 'static {
     fn signature(&self) -> u64 {
         0
     }
+
+    /// The value's [`frozen_hash`], if the numbers of saved steps depend on the order of such values.
+    fn sort_key(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// All distinct values of a type so far.
@@ -51,9 +59,14 @@ impl<T> Default for InternTable<T> {
     }
 }
 
-/// Makes a type internable.
+/// Makes a type internable. A `frozen` type has the same order in every release.
 macro_rules! internable {
-    ($type:ty $(, $signature:expr)?) => {
+    (frozen $type:ty $(, $signature:expr)?) => {
+        internable!($type $(, $signature)?; fn sort_key(&self) -> Option<u64> {
+            Some($crate::server::intern::frozen_hash(self))
+        });
+    };
+    ($type:ty $(, $signature:expr)? $(; $sort_key:item)?) => {
         impl $crate::server::intern::Internable for $type {
             fn table() -> &'static $crate::server::intern::InternTable<Self> {
                 static TABLE: std::sync::LazyLock<$crate::server::intern::InternTable<$type>> =
@@ -61,15 +74,24 @@ macro_rules! internable {
                 &TABLE
             }
             $(fn signature(&self) -> u64 { let of: fn(&$type) -> u64 = $signature; of(self) })?
+            $($sort_key)?
         }
     };
 }
 pub(crate) use internable;
 
-/// The hash function for all contents. It gives the same result in every run.
+/// The hash function for all contents. It gives the same result in every run of one build.
 #[must_use]
 pub fn content_hash(value: &impl Hash) -> u64 {
     FixedState::with_seed(SEED).hash_one(value)
+}
+
+/// The hash that orders messages and names servers. Every release computes the same one, so it leaves
+/// out newer fields, and never stands for a whole value.
+#[inline]
+#[must_use]
+pub fn frozen_hash(value: &impl Frozen) -> u64 {
+    frozen::hash(SEED, value)
 }
 
 impl<T: Internable> Interned<T> {
@@ -91,8 +113,13 @@ impl<T: Internable> Interned<T> {
             return Interned(entry);
         }
 
-        let entry =
-            InternedValue { hash, signature: OnceLock::new(), fingerprint: OnceLock::new(), value };
+        let entry = InternedValue {
+            hash,
+            sort_key: value.sort_key().unwrap_or(hash),
+            signature: OnceLock::new(),
+            fingerprint: OnceLock::new(),
+            value,
+        };
         let entry: &'static InternedValue<T> = Box::leak(Box::new(entry));
         table.insert_unique(hash, entry, |entry| entry.hash);
         Interned(entry)
@@ -100,12 +127,6 @@ impl<T: Internable> Interned<T> {
 }
 
 impl<T> Interned<T> {
-    /// The 64-bit hash of the content.
-    #[must_use]
-    pub fn content(self) -> u64 {
-        self.0.hash
-    }
-
     /// The wide hash of the content.
     pub(crate) fn fingerprint(self) -> Fingerprint
     where
@@ -186,13 +207,13 @@ impl<T> Hash for Interned<T> {
     }
 }
 
-/// Orders by content hash, then by content. The order is the same in every run.
+/// Orders by the sort key, then by content. The order is the same in every run.
 impl<T: Ord> Ord for Interned<T> {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         if self == other {
             return std::cmp::Ordering::Equal;
         }
-        self.0.hash.cmp(&other.0.hash).then_with(|| self.0.value.cmp(&other.0.value))
+        self.0.sort_key.cmp(&other.0.sort_key).then_with(|| self.0.value.cmp(&other.0.value))
     }
 }
 

@@ -14,15 +14,16 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use quorate_spec::{Envelope, NodeId, Rename};
+use quorate_testbed::frozen;
 use quorate_testbed::server::Server;
 
-use crate::server::intern::{Interned, content_hash, internable};
+use crate::server::intern::{Interned, frozen_hash, internable};
 pub(crate) use crate::server::operation::make_requests_due;
 pub use crate::server::operation::{Operation, Pacing, Reaction, ServerModel};
 
-internable!(Server, signature);
+internable!(frozen Server, signature);
 
-/// A hash that does not depend on server names: the smallest content hash over all renamings of the
+/// A hash that does not depend on server names: the smallest frozen hash over all renamings of the
 /// other servers that this server mentions.
 fn signature(server: &Server) -> u64 {
     let others = mentioned_peers(server);
@@ -33,8 +34,8 @@ fn signature(server: &Server) -> u64 {
             Some(position) => NodeId(order[position] as u64 + 1),
             None => NodeId(0),
         });
-        renamed.gate.sort();
-        content_hash(&renamed)
+        sort_gate(&mut renamed);
+        frozen_hash(&renamed)
     });
     hashes.min().unwrap_or_default()
 }
@@ -69,11 +70,23 @@ pub(crate) fn with_sorted_gate(server: Interned<Server>) -> Interned<Server> {
         return server;
     }
     let mut sorted = (*server).clone();
-    sorted.gate.sort();
+    sort_gate(&mut sorted);
     Interned::new(sorted)
 }
 
-internable!(Envelope, |envelope| content_hash(&envelope.message));
+/// Sorts the messages at the gate in the order that every release has.
+fn sort_gate(server: &mut Server) {
+    let mut held = Vec::from_iter(server.gate.held().cloned());
+    held.sort_by(frozen::order);
+
+    // This sorts the writes too, which `items_mut` cannot change.
+    server.gate.sort();
+    for (place, (_, message)) in server.gate.items_mut().zip(held) {
+        *place = message;
+    }
+}
+
+internable!(frozen Envelope, |envelope| frozen_hash(&envelope.message));
 
 /// All permutations of the items.
 pub fn permutations(items: &[usize]) -> Vec<Vec<usize>> {

@@ -23,6 +23,7 @@ pub mod progress;
 pub mod properties;
 pub(crate) mod reduce;
 pub mod render;
+mod saved_text;
 pub mod slice;
 pub mod slots;
 pub mod stakes;

@@ -20,7 +20,7 @@ pub const MAX_SERVERS: usize = 7;
 
 const _: () = assert!(MAX_SERVERS * MAX_SERVERS <= u64::BITS as usize);
 
-internable!(History);
+internable!(frozen History);
 
 /// The servers of a cluster; server `i` has identity `i`.
 pub type Servers = SmallVec<[Interned<Server>; 5]>;

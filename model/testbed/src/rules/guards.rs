@@ -8,6 +8,7 @@ use quorate_spec::{
     Sound, Target, Term, WriteId,
 };
 
+use crate::frozen::{self, Frozen};
 use crate::rules::coverage::Coverage;
 use crate::rules::mutants::Mutation;
 use crate::rules::own::{OwnRules, selected};
@@ -113,7 +114,7 @@ macro_rules! ask {
     ($guards:ident, $own:ident.$name:ident($($arg:ident),*)) => {
         $own.answer(
             (!$guards.silent).then_some(stringify!($name)),
-            &|| format!("{}{:?}", stringify!($name), ($(ask!($arg $arg),)*)),
+            &|| frozen::call(stringify!($name), &[$(ask!($arg $arg).text()),*]),
             &|rules| rules.$name($($arg),*),
         )
     };

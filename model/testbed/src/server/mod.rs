@@ -7,6 +7,7 @@
 //! This file also checks the claims about single steps and sent messages.
 
 pub mod cluster;
+mod frozen_server;
 pub mod narrate;
 
 use std::fmt;

@@ -16,6 +16,7 @@
 //! `the_reductions_change_no_verdict` in `model/tests/reductions.rs` compares the verdicts with and
 //! without canonical names, for every mutant (`.ci/long reductions`).
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use quorate_spec::property::history::History;
@@ -23,7 +24,7 @@ use quorate_spec::{Envelope, NodeId, Rename};
 use quorate_testbed::server::Server;
 
 use crate::server::clocks::Leeway;
-use crate::server::intern::{Internable, Interned, content_hash};
+use crate::server::intern::{Internable, Interned, frozen_hash};
 use crate::server::permutations;
 use crate::server::with_sorted_gate;
 use crate::state_space::slice::{NetworkModel, Slice};
@@ -34,7 +35,6 @@ use crate::state_space::table::MemoTable;
 /// The new name of each server, indexed by the old name.
 type Names = smallvec::SmallVec<[u8; 6]>;
 type Keys = smallvec::SmallVec<[u64; 6]>;
-type Rank = smallvec::SmallVec<[u64; 16]>;
 
 /// All new names in one number, with three bits for each server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -104,7 +104,7 @@ impl Canonical {
             orders = sorted_within(class, &keys, orders);
         }
         let renamed = orders.iter().map(|names| self.renamed(&state, names));
-        let least = renamed.min_by_key(rank);
+        let least = renamed.min_by(compare);
         least.unwrap_or(state)
     }
 
@@ -154,12 +154,12 @@ fn renamed<T: Internable + Rename + Clone>(
     Interned::new(copy)
 }
 
-/// Orders states by the hashes of their contents.
-fn rank(state: &State) -> Rank {
-    let servers = state.servers.iter().map(|server| server.content());
-    let net = state.net.iter().map(|envelope| envelope.content());
-    let rest = [state.history.content(), content_hash(&state.clocks)];
-    servers.chain(net).chain(rest).collect()
+/// Orders the renamings of one state by the hashes of their parts.
+fn compare(first: &State, second: &State) -> Ordering {
+    let clocks = |state: &State| frozen_hash(&state.clocks.packed());
+    (&first.servers, &first.net, first.history)
+        .cmp(&(&second.servers, &second.net, second.history))
+        .then_with(|| clocks(first).cmp(&clocks(second)))
 }
 
 /// The names that rename no server.
@@ -204,7 +204,7 @@ pub(crate) fn add_clocks_to_keys(keys: &mut [u64], clocks: Leeway) {
     for (id, key) in keys.iter_mut().enumerate() {
         for (other, signature) in signatures.iter().enumerate().filter(|(other, _)| *other != id) {
             let room = clocks.of(NodeId(id as u64), NodeId(other as u64));
-            *key = key.wrapping_add(content_hash(&(room, signature)).rotate_left(41));
+            *key = key.wrapping_add(frozen_hash(&(room, signature)).rotate_left(41));
         }
     }
 }
