@@ -10,38 +10,9 @@ use quorate_spec::{
     AddedBody, AddedInput, AnyInput, Effects, EntryId, Index, Input, NodeId, Rules, Sound,
 };
 
-use crate::carriers::{self, AddedTimer};
 use crate::journal::Trigger;
 use crate::server::Reaction;
-use crate::{Msg, Server, Timer};
-
-/// The bounds of a family for which the public `Scenario` has no field.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) struct AddedInputs {
-    /// Whether each state machine has a durable store, which survives a crash.
-    pub(crate) has_stores: bool,
-    /// Whether a crash destroys the server's snapshot. Only leaders then take snapshots, to save states.
-    pub(crate) loses_snapshots: bool,
-    /// Whether a server may send any peer a snapshot, or report that it has lost its own.
-    pub(crate) shares_snapshots: bool,
-}
-
-impl AddedInputs {
-    pub(crate) const NONE: AddedInputs =
-        AddedInputs { has_stores: false, loses_snapshots: false, shares_snapshots: false };
-
-    /// The timers that a server has for this peer.
-    pub(crate) fn timers(self, peer: NodeId) -> Vec<Timer> {
-        let mut timers = Vec::new();
-        if self.shares_snapshots {
-            timers.push(AddedTimer::SendSnapshot(peer).into());
-        }
-        if self.shares_snapshots && self.loses_snapshots {
-            timers.push(AddedTimer::ReportLoss(peer).into());
-        }
-        timers
-    }
-}
+use crate::{Msg, Server, carriers};
 
 impl Server {
     /// The form in which the protocol gets this input, if at all (`Snapshots::admit`).
@@ -76,19 +47,8 @@ impl Server {
         }
     }
 
-    pub(crate) fn on_added_timer(
-        &mut self,
-        reaction: &mut Reaction<impl Rules>,
-        timer: AddedTimer,
-    ) {
-        match timer {
-            AddedTimer::SendSnapshot(peer) => self.send_snapshot(reaction, peer),
-            AddedTimer::ReportLoss(peer) => self.report_loss(reaction, peer),
-        }
-    }
-
     /// The state machine has a snapshot for this peer, unless it has no state (`PeerSnapshots::send`).
-    fn send_snapshot(&mut self, reaction: &mut Reaction<impl Rules>, to: NodeId) {
+    pub(crate) fn send_snapshot(&mut self, reaction: &mut Reaction<impl Rules>, to: NodeId) {
         if self.snapshot_lost_in.is_some() {
             return;
         }
@@ -105,7 +65,7 @@ impl Server {
 
     /// Asks a peer for a snapshot (`StoredSnapshots::lack`). The peer's protocol gets that request as
     /// `SnapshotLost`, with the term in which this server noticed its loss (`PeerSnapshots::asks`).
-    fn report_loss(&self, reaction: &mut Reaction<impl Rules>, to: NodeId) {
+    pub(crate) fn report_loss(&self, reaction: &mut Reaction<impl Rules>, to: NodeId) {
         let Some(term) = self.snapshot_lost_in else { return };
 
         let lost = AddedBody::SnapshotLost(self.node.log().base());

@@ -1,52 +1,13 @@
-//! Packs the timers and messages of `added_inputs.rs` into a [`Timer`] or a [`Message`].
+//! Packs the messages of `added_inputs.rs` into a [`Message`].
 //!
-//! Programs match on `Timer` and `Msg`, so those enums cannot grow. A *carrier* is a value of an old
-//! variant that never occurs otherwise.
+//! A *carrier* is a value of an old variant that never occurs otherwise.
 
 use quorate_spec::{
-    AddedBody, AddedOutgoing, AppendOutcome, Body, Message, NodeId, Outgoing, Stamp, Term,
-    lost_snapshot,
+    AddedBody, AddedOutgoing, AppendOutcome, Body, Message, Outgoing, Stamp, Term, lost_snapshot,
 };
-
-use crate::Timer;
-
-/// An added timer is a [`Timer::GiveUp`] for a server that does not exist: its peer's number plus
-/// a multiple of this.
-const IDS_PER_TIMER: u64 = 100;
 
 /// No leader reaches this round, so no real refusal repeats it.
 const LOSS: Stamp = Stamp { round: u64::MAX, ..Stamp::NONE };
-
-/// A timer that [`Timer`] lacks.
-#[derive(Clone, Copy)]
-pub(crate) enum AddedTimer {
-    /// The server sends this peer a snapshot of its committed entries.
-    SendSnapshot(NodeId),
-    /// It tells this peer that it has lost its snapshot.
-    ReportLoss(NodeId),
-}
-
-impl From<AddedTimer> for Timer {
-    fn from(timer: AddedTimer) -> Timer {
-        let (kind, peer) = match timer {
-            AddedTimer::SendSnapshot(peer) => (1, peer),
-            AddedTimer::ReportLoss(peer) => (2, peer),
-        };
-        Timer::GiveUp(NodeId(kind * IDS_PER_TIMER + peer.0))
-    }
-}
-
-/// The added timer that this timer carries, if any.
-pub(crate) fn added_timer(timer: Timer) -> Option<AddedTimer> {
-    let Timer::GiveUp(NodeId(number)) = timer else { return None };
-    let peer = NodeId(number % IDS_PER_TIMER);
-
-    match number / IDS_PER_TIMER {
-        1 => Some(AddedTimer::SendSnapshot(peer)),
-        2 => Some(AddedTimer::ReportLoss(peer)),
-        _ => None,
-    }
-}
 
 /// The carrier of an added message. A copy travels as it does between nodes. The report of a loss
 /// looks like a refusal of entries, which promises nothing.

@@ -5,17 +5,14 @@
 use std::ptr::fn_addr_eq;
 
 use stateright::Property;
-use stateright::actor::{LossyNetwork, Network};
 
 use crate::names::is_same;
-use crate::{Msg, RaftModel, Scenario, Setup, Shared, State};
+use crate::{RaftModel, Scenario, Setup, Shared, State, network_of};
 
 /// The parts of a model, as [`model_for`](crate::model_for) has returned them.
 pub(crate) struct Origin {
     /// Rules cannot be compared. So the address of an actor's first state stands for that actor.
     first_servers: Vec<Shared>,
-    network: Network<Msg>,
-    losses: LossyNetwork,
     boundary: fn(&Setup, &State) -> bool,
     properties: Vec<Property<RaftModel>>,
 }
@@ -24,8 +21,6 @@ impl Origin {
     pub(crate) fn of(model: &RaftModel) -> Origin {
         Origin {
             first_servers: model.actors.iter().map(|actor| actor.initial.clone()).collect(),
-            network: model.init_network.clone(),
-            losses: model.lossy_network,
             boundary: model.within_boundary,
             properties: model.properties.clone(),
         }
@@ -41,20 +36,22 @@ pub(crate) fn is_original(model: &RaftModel) -> bool {
 
     actors.eq(origin.first_servers.iter().map(Shared::address))
         && keeps_scenario(model)
-        && model.init_network == origin.network
-        && model.lossy_network == origin.losses
-        && model.max_crashes == 0
         && fn_addr_eq(model.within_boundary, origin.boundary)
         && model.properties.iter().all(is_known)
 }
 
-/// Whether the scenario in `cfg` has the same runs as the one from which the actors were built.
+/// Whether the actors and the network are those of the scenario in `cfg`, which reports describe.
 pub(crate) fn keeps_scenario(model: &RaftModel) -> bool {
-    let Scenario { name, witnesses, steps, is_monitored, keeps_journals, .. } = model.cfg.scenario;
+    let Scenario { is_monitored, keeps_journals, .. } = model.cfg.scenario;
+    let (network, losses) = network_of(&model.cfg);
 
-    model.actors.iter().all(|actor| {
-        let built =
-            Scenario { name, witnesses, steps, is_monitored, keeps_journals, ..actor.scenario };
-        built == model.cfg.scenario && built.is_sampled() == actor.scenario.is_sampled()
-    })
+    // A replay turns the monitor and the journals on, which changes no step.
+    let mut built =
+        model.actors.iter().map(|it| Scenario { is_monitored, keeps_journals, ..it.scenario });
+
+    built.all(|it| it == model.cfg.scenario)
+        && model.actors.len() == model.cfg.servers.ids().count()
+        && model.init_network == network
+        && model.lossy_network == losses
+        && model.max_crashes == 0
 }

@@ -20,7 +20,7 @@ pub struct Invariant {
     /// The property `holds` only where one of these events puts it at stake.
     pub witnesses: &'static [Witness],
     /// Whether a scenario without clocks could never break it.
-    pub needs_clocks: bool,
+    pub(crate) needs_clocks: bool,
     /// Tests demand that one of these bugs breaks the property wherever it `holds`.
     pub bugs: &'static [Bug],
     /// Says who breaks the property at the end of a run.

@@ -22,10 +22,6 @@ impl Group {
     /// The servers n0 to n4.
     pub(crate) const ALL: Group = Group::first(5);
 
-    /// As a scenario's `new_voters`: any voters, in two requests. `Scenario` may get no field for
-    /// that, and programs can already pass the empty group. This bit belongs to no server.
-    pub(crate) const ANY_TWICE: Group = Group(1 << 7);
-
     pub(crate) const fn first(count: u8) -> Group {
         Group((1 << count) - 1)
     }

@@ -2,7 +2,8 @@
 //!
 //! The longer tests of the model itself are in `model/testbed/tests`.
 
-use quorate_actors::results::{Outcome, Verdict, search, steps};
+use quorate_actors::results::steps;
+use quorate_actors::search::{Outcome, Verdict, search};
 use quorate_actors::{
     BUGS, Bug, DEEP, Invariant, PROPERTIES, REFINES, SCENARIOS, Scenario, model, model_for,
     property_names,

@@ -312,6 +312,7 @@ fn only_a_request_with_entries_has_room_for_one() {
             path,
             story: String::new(),
             search_for_harm: None,
+            is_from_another_crate: false,
         };
 
         assert_eq!(steps(&run.model.cfg, &found).pop().as_deref(), Some(sentence));
@@ -423,7 +424,7 @@ fn prop_the_journals_add_no_step_and_remove_none() {
         let mut run = Run::start(scenario, "");
         run.wander(chosen_seed_or(1));
 
-        let plain = model(run.model.cfg.scenario, Bug::None);
+        let plain = model(*run.model.cfg, Bug::None);
         let mut state = plain.init_states().remove(0);
         for (replayed, action) in &run.steps {
             let possible = run.model.next_steps(replayed).len();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use quorate_actors::results::{Report, describe, grouped};
-use quorate_actors::search::{Outcome, Search, Verdict};
+use quorate_actors::search::{Interruption, Outcome, Search, Verdict};
 use quorate_actors::{
     Action, Bug, Group, Msg, PROPERTIES, RaftModel, Scenario, Server, State, Timer, every_change,
     families, is_within_bounds, model, property_names,
@@ -418,8 +418,8 @@ fn a_change_in_one_step_breaks_quorum_intersection_in_exactly_the_scenarios_that
 fn a_scenario_has_room_for_notices_of_removal_exactly_if_its_bounds_say_so() {
     let generated = named("change-plain-012-to-0");
 
-    for (name, has_room) in [(generated.name, true), ("change-plain-of-mine", false)] {
-        let scenario = Scenario { name, ..generated };
+    for (name, has_room) in [(generated.name, false), ("mine", true)] {
+        let scenario = Scenario { name, has_room_for_notices: has_room, ..generated };
         let bounded = model(scenario, Bug::None).within_boundary(is_within_bounds);
 
         assert_eq!(
@@ -431,6 +431,23 @@ fn a_scenario_has_room_for_notices_of_removal_exactly_if_its_bounds_say_so() {
 }
 
 // ---- The added inputs ----
+
+#[test]
+fn the_name_of_a_scenario_changes_no_state() {
+    for family in ["change-store", "change-damage", "change-copy", "change-duel-damage"] {
+        let usual = named(&format!("{family}-01-to-0"));
+        let states = |scenario| Search::default().run(&model(scenario, Bug::None)).states;
+        let plain = Scenario {
+            has_stores: false,
+            loses_snapshots: false,
+            shares_snapshots: false,
+            ..usual
+        };
+
+        assert_eq!(states(Scenario { name: "mine", ..usual }), states(usual), "{family}");
+        assert_ne!(states(plain), states(usual), "{family}");
+    }
+}
 
 #[test]
 fn the_bounds_name_the_added_inputs_of_a_scenario() {
@@ -469,7 +486,7 @@ fn report_with_states(
             highest_term: Term(0),
             verdicts: property_names().map(|property| (property, verdict)).collect(),
             run: None,
-            is_interrupted: position >= complete,
+            interruption: (position >= complete).then_some(Interruption::TimeLimit),
         }
     }));
     Report { outcomes: &outcomes, bug: Bug::None, wanted: None, seed: 1 }.to_string()

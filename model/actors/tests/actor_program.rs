@@ -103,7 +103,7 @@ fn a_property_holds_only_where_it_was_at_stake() {
         assert_eq!(scenario["properties"]["QuorumIntersection"], "n/a");
         assert_eq!(scenario["properties"]["WinnersDisagree"], "seen");
     }
-    let (_, scenario) = check("votes");
+    let (_, scenario) = check("elect");
     assert_eq!(scenario["properties"]["QuorumIntersection"], "n/a");
     assert_eq!(scenario["properties"]["ElectionSafety"], "holds");
 }

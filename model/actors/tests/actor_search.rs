@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
 use quorate_actors::results::{Report, grouped};
-use quorate_actors::search::{DEFAULT_SEED, Outcome, Search, SearchForHarm, Stage, Verdict};
+use quorate_actors::search::{
+    DEFAULT_SEED, Interruption, Outcome, Search, SearchForHarm, Stage, Verdict,
+};
 use quorate_actors::{Action, Bug, REFINES, RaftModel, Scenario, model, model_for};
 use stateright::Property;
 
@@ -31,7 +33,7 @@ fn actions(outcome: &Outcome) -> Option<Vec<Action>> {
     Some(outcome.run.as_ref()?.path.clone().into_actions())
 }
 
-/// No search of this model ends. Under a new name, it has no breadth-first beginning.
+/// No search of this model ends.
 fn endless() -> RaftModel {
     model(Scenario { name: "endless", in_flight: 9, ..named("five") }, Bug::None)
 }
@@ -41,7 +43,11 @@ fn stopped_at(stage: Stage, states: usize, threads: usize, model: &RaftModel) ->
     let is_stopped = Cell::new(false);
     let progress = |present, so_far| {
         is_stopped.set(is_stopped.get() || (present == stage && so_far >= states));
-        if is_stopped.get() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if is_stopped.get() {
+            ControlFlow::Break(Interruption::TimeLimit)
+        } else {
+            ControlFlow::Continue(())
+        }
     };
 
     let outcome = Search { threads, progress: &progress, ..Search::default() }.run(model);
@@ -125,7 +131,7 @@ fn a_panic_in_a_second_thread_ends_the_search_without_an_outcome() {
     // If only one thread worked, this limit would end the test.
     let progress = |stage, states| match (stage, states) {
         (Stage::First, ..1_000_000) => ControlFlow::Continue(()),
-        _ => ControlFlow::Break(()),
+        _ => ControlFlow::Break(Interruption::TimeLimit),
     };
     let search = Search { threads: 8, progress: &progress, ..Search::default() };
     assert!(catch_unwind(AssertUnwindSafe(|| search.run(&model))).is_err());

@@ -15,7 +15,7 @@ use quorate_actors::{
 };
 use quorate_spec::{Configuration, Duration, NodeId, Protocol, Refusal, Rules, Sound};
 use stateright::Expectation::{self, Always, Eventually, Sometimes};
-use stateright::actor::Network;
+use stateright::actor::{LossyNetwork, Network};
 use stateright::{Checker, Model, Property};
 
 #[global_allocator]
@@ -147,7 +147,6 @@ fn a_changed_model_has_all_states_of_staterights_plain_search() {
         ("boundary", usual().within_boundary(n0_stays_a_follower)),
         ("rules", favouring(7)),
         ("actor", one_actor),
-        ("network", usual().init_network(Network::new_unordered_duplicating([]))),
     ] {
         let plain = model.clone().checker().spawn_dfs().join();
         assert_eq!(search(&model).states, plain.unique_state_count(), "{change}");
@@ -268,24 +267,27 @@ fn bounds_that_exclude_the_first_state_are_refused() {
 }
 
 #[test]
-#[ignore = "it prints a warning, so the next test runs it in a process of its own"]
-fn a_scenario_that_changes_in_a_built_model_is_still_searched() {
-    let mut model = model(named("wipe"), Bug::None);
-    model.cfg.scenario.has_slow_disks = true;
+fn bounds_that_change_in_a_built_model_are_refused() {
+    let usual = || model(Scenario { crashes: Some(0), ..named("elect") }, Bug::ForgetsVote);
 
-    assert!(search(&model).is_complete() && !uses_symmetry(&model));
-}
+    // The scenario in `cfg` is private, so only the whole `cfg` can change.
+    let mut with_crash = usual();
+    with_crash.cfg = model(Scenario { crashes: Some(1), ..named("elect") }, Bug::None).cfg;
 
-#[test]
-fn only_that_late_change_of_a_scenario_gets_a_warning() {
-    for (test, warns) in [("changes_in_a_built_model", true), ("search_for_harm_meets", false)] {
-        let this_program = std::env::current_exe().expect("the program has a path");
-        let output = Command::new(this_program).args([test, "--include-ignored"]).output();
-        let output = output.expect("the program starts");
+    let mut smaller = usual();
+    smaller.actors.pop();
 
-        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
-        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("Warning: "), warns, "{test}");
+    for changed in [
+        with_crash,
+        smaller,
+        usual().lossy_network(LossyNetwork::No),
+        usual().init_network(Network::new_unordered_duplicating([])),
+        usual().max_crashes(1),
+    ] {
+        let why = refusal(&changed, None);
+        assert!(why.contains("Change the scenario, and build a new model"), "{why}");
     }
+    assert!(search(&usual()).is_complete());
 }
 
 #[test]
@@ -317,7 +319,7 @@ fn a_false_property_named_interrupted_is_violated() {
     model.properties.clear();
 
     let outcome = search(&model.property(Always, "Interrupted", never_leads::<0>));
-    assert!(outcome.says("Interrupted", Verdict::Violated) && !outcome.is_interrupted);
+    assert!(outcome.says("Interrupted", Verdict::Violated) && outcome.interruption.is_none());
 }
 
 #[test]

@@ -169,7 +169,7 @@ fn the_scenarios_of_release_5_still_catch_their_bugs() {
         (Bug::LongLease, "shrink", "LeaseExclusive"),
         (Bug::ForgetsPromise, "restart", "LeaseExclusive"),
         (Bug::VotesTwice, "late", "ElectionSafety"),
-        (Bug::ForgetsVote, "votes", "ElectionSafety"),
+        (Bug::ForgetsVote, "elect", "ElectionSafety"),
     ] {
         let outcome = look_for(property, scenario, bug);
         assert!(outcome.run.is_some(), "{bug:?} keeps {property} in {scenario}");

@@ -55,14 +55,6 @@ pub(crate) fn is_pressed() -> bool {
     IS_PRESSED.load(Ordering::Relaxed)
 }
 
-/// A report knows no other reason for an interruption than the time limit. This corrects its words.
-pub(crate) fn with_true_cause(text: String) -> String {
-    if !is_pressed() {
-        return text;
-    }
-    text.replace("The time limit", "Ctrl-C").replace(" Raise --time-limit, or lower a bound.", "")
-}
-
 /// After Ctrl-C, ends the process by that signal. With an exit code, a shell's loop would go on.
 pub(crate) fn end_if_pressed() {
     if is_pressed() {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 pub(crate) use quorate_actors::results::page::reserve;
 use quorate_actors::results::page::{Page, Position, Step};
-use quorate_actors::results::{Run, story, wrapped};
+use quorate_actors::results::{story, wrapped};
+use quorate_actors::search::Run;
 use quorate_actors::{Bug, RaftModel, Scenario, State, model_for, with_monitor};
 use stateright::{Expectation, Model};
 

@@ -5,6 +5,8 @@ use quorate_actors::{
     BUGS, Bug, DEEP, LARGE, SCENARIOS, Scenario, WALKS, every_change, families, model,
 };
 
+use crate::options::{Flag, OPTIONS};
+
 const USAGE: &str = "\
 Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
        quorate-actors explore [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
@@ -19,21 +21,9 @@ PROPERTY turns the monitor off. So does a BUG, unless you name Refines.
 Without a BUG and a run, it serves a scenario from its start.
 
 A family can stand for a SCENARIO. It has each change of voters within its
-bounds, and -v lists its scenarios. every-change is all but the large families.
+bounds, and -v lists its scenarios. every-change is all but the large families.";
 
-  --deep                searches default scenarios with two messages in flight
-  --terms N             the last term
-  --in-flight N         how many messages the network may hold
-  --crashes N           how many crashes there may be, or `any`
-  --steps N             how many steps each walk takes
-  --seed N              draws other walks
-  --time-limit SECONDS  ends the whole check early. There is none by default
-  --threads N           limits the whole check. The default is one for each core
-  --no-refines          searches without the monitor, and so only for harm
-  -v, --verbose         adds all bounds, and a table of all verdicts
-  --json                prints the result for programs
-  --address HOST:PORT   where `explore` listens
-
+const EXIT_CODES: &str = "\
 Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
 3 incomplete: stopped at the time limit, or at the example of a witness.
 After Ctrl-C, a check reports how far it came, and then ends by that signal.";
@@ -47,23 +37,6 @@ In a name such as change-duel-012-to-013, n0 leads. Then come the servers that s
 
 /// The name for all families but the large ones.
 pub(crate) const EVERY_CHANGE: &str = "every-change";
-
-const OPTIONS: [&str; 14] = [
-    "explore",
-    "--deep",
-    "--threads",
-    "--terms",
-    "--in-flight",
-    "--crashes",
-    "--steps",
-    "--seed",
-    "--time-limit",
-    "--no-refines",
-    "--verbose",
-    "--json",
-    "--address",
-    "--help",
-];
 
 /// The names that the larger checker, `quorate-model`, has for the same things.
 pub(crate) const ALIASES: [(&str, &str); 6] = [
@@ -94,8 +67,14 @@ pub(crate) fn help() -> String {
         format!("Properties and witnesses: {}", properties().join(" ")),
     ];
     let lists = lists.map(|list| wrapped(&list, "  ")).join("\n");
+    let options = Vec::from_iter(OPTIONS.iter().map(line_of)).join("\n");
 
-    format!("{USAGE}\n\n{lists}\n\n{OTHER_CLUSTERS}")
+    [USAGE, &options, EXIT_CODES, &lists, OTHER_CLUSTERS].join("\n\n")
+}
+
+fn line_of(flag: &Flag) -> String {
+    let usage = format!("{} {}", flag.names.join(", "), flag.value.unwrap_or_default());
+    format!("  {usage:21} {}", flag.about)
 }
 
 /// The error for this word, with the nearest known one.
@@ -110,7 +89,8 @@ pub(crate) fn unknown(word: &str) -> String {
     let mut known = bugs();
     known.extend(properties().into_iter().map(str::to_owned));
     known.extend(ALIASES.map(|(alias, _)| alias.to_owned()));
-    known.extend(OPTIONS.map(str::to_owned));
+    known.extend(OPTIONS.iter().flat_map(|flag| flag.names).map(|name| name.to_string()));
+    known.extend(["explore", "--help"].map(str::to_owned));
 
     // Flags of the larger checker, such as --commands, look like the names of scenarios.
     if !word.starts_with('-') {
@@ -120,7 +100,8 @@ pub(crate) fn unknown(word: &str) -> String {
 
     // The dashes of an option make it no more like another.
     let most_changes = word.trim_start_matches('-').len().div_ceil(3);
-    let ranked = known.into_iter().map(|name| (distance(word, &name), name));
+    let distance = |name: &str| strsim::levenshtein(&word.to_lowercase(), &name.to_lowercase());
+    let ranked = known.into_iter().map(|name| (distance(&name), name));
     let nearest = ranked.min().filter(|(distance, _)| *distance <= most_changes);
 
     match nearest {
@@ -149,22 +130,4 @@ fn names(scenarios: &[Scenario]) -> String {
 
 fn family_names(families: &[(&str, &[Scenario])]) -> String {
     Vec::from_iter(families.iter().map(|(name, _)| *name)).join(" ")
-}
-
-/// How many letters must be changed, added or removed. Upper and lower case are the same.
-fn distance(a: &str, b: &str) -> usize {
-    // The distances from the part of `a` that was read so far to each beginning of `b`.
-    let mut row = Vec::from_iter(0..=b.len());
-
-    for left in a.bytes() {
-        let mut diagonal = row[0];
-        row[0] += 1;
-
-        for (index, right) in b.bytes().enumerate() {
-            let changed = diagonal + usize::from(!left.eq_ignore_ascii_case(&right));
-            diagonal = row[index + 1];
-            row[index + 1] = changed.min(diagonal + 1).min(row[index] + 1);
-        }
-    }
-    row[b.len()]
 }

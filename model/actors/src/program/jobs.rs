@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, mpsc};
+use std::sync::{Mutex, OnceLock, mpsc};
 use std::thread::{self, Scope};
 use std::time::{Duration, Instant};
 
-use quorate_actors::search::{Outcome, Search, Stage};
+use quorate_actors::search::{Interruption, Outcome, Search, Stage};
 use quorate_actors::{Bug, Invariant, LARGE, REFINES, Scenario, uses_symmetry};
 
 use crate::ctrl_c;
@@ -19,6 +18,9 @@ use crate::request::Request;
 
 /// Most bugs show within so many steps of some walk.
 const SHORT_WALK: usize = 100_000;
+
+/// Under a wider bound, so many states are searched breadth first.
+const NEAR_STATES: usize = 300_000;
 
 /// One search, or the walks of one scenario.
 pub(crate) struct Job {
@@ -33,17 +35,19 @@ pub(crate) struct Job {
 struct Check<'a> {
     request: &'a Request,
     jobs: Vec<Job>,
-    is_stopped: AtomicBool,
+    interruption: OnceLock<Interruption>,
 }
 
 /// The outcomes in the order of the scenarios, up to the first that has a run. A panic in a later
 /// scenario does not count. So the result does not depend on the number of threads.
 pub(crate) fn search_all(request: &Request) -> Vec<Outcome> {
-    let check = Check { request, jobs: plan(request), is_stopped: AtomicBool::new(false) };
+    let check = Check { request, jobs: plan(request), interruption: OnceLock::new() };
 
     let outcomes = thread::scope(|scope| {
         let outcomes = check.run_jobs(scope);
-        check.is_stopped.store(true, Ordering::Relaxed);
+
+        // Ends the searches whose outcomes do not count.
+        check.interrupt(Interruption::TimeLimit);
         outcomes
     });
     let outcomes = outcomes.unwrap_or_else(|panic| resume_unwind(panic));
@@ -64,7 +68,7 @@ fn without_short_walks(jobs: &[Job], outcomes: Vec<Outcome>) -> Vec<Outcome> {
         }
 
         let short = short_walks.iter().find(|it| it.scenario.name == job.scenario.name);
-        if let Some(short) = short.filter(|_| outcome.is_interrupted) {
+        if let Some(short) = short.filter(|_| outcome.interruption.is_some()) {
             add_short_walk(&mut outcome, short);
         }
         kept.push(outcome);
@@ -117,9 +121,11 @@ impl Check<'_> {
         let mut needed = self.jobs.len();
 
         while let Some(awaited) = (0..needed).find(|position| !outcomes.contains_key(position)) {
-            let is_late = self.request.time_limit.is_some_and(|end| Instant::now() >= end);
-            if is_late || ctrl_c::is_pressed() {
-                self.is_stopped.store(true, Ordering::Relaxed);
+            if ctrl_c::is_pressed() {
+                self.interrupt(Interruption::CtrlC);
+            }
+            if self.request.time_limit.is_some_and(|end| Instant::now() >= end) {
+                self.interrupt(Interruption::TimeLimit);
             }
 
             while begun < needed
@@ -149,12 +155,16 @@ impl Check<'_> {
         outcomes.into_values().take(needed).collect()
     }
 
+    /// The first cause counts.
+    fn interrupt(&self, cause: Interruption) {
+        self.interruption.get_or_init(|| cause);
+    }
+
     /// `None` if the job must wait. Stateright cannot add threads to a running search, so a large
     /// search waits for all of them.
     fn threads_for(&self, position: usize, free: usize) -> Option<usize> {
         let scenario = &self.jobs[position].scenario;
-        let is_large =
-            scenario.has_wider_bound() || LARGE.iter().any(|it| it.name == scenario.name);
+        let is_large = has_wider_bound(scenario) || LARGE.iter().any(|it| it.name == scenario.name);
         let waiting = self.jobs.len() - position;
 
         let threads = if scenario.is_sampled() {
@@ -173,16 +183,25 @@ impl Check<'_> {
 
         let progress = |stage, states| {
             job.note(stage, states);
-
-            let is_stopped = self.is_stopped.load(Ordering::Relaxed);
-            if is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            self.interruption.get().copied().map_or(ControlFlow::Continue(()), ControlFlow::Break)
         };
-        let search = Search { wanted, seed, threads, progress: &progress, ..Search::default() };
+        let near_states = if has_wider_bound(&scenario) { NEAR_STATES } else { 0 };
+        let search =
+            Search { wanted, seed, threads, near_states, progress: &progress, ..Search::default() };
 
         let mut outcome = search.run(&self.request.model(scenario));
         outcome.scenario.steps = job.scenario.steps;
         outcome
     }
+}
+
+/// Whether a flag allows more than the scenario of this name does.
+fn has_wider_bound(scenario: &Scenario) -> bool {
+    let usual = Scenario::named(scenario.name).unwrap_or(*scenario);
+
+    scenario.max_term > usual.max_term
+        || scenario.in_flight > usual.in_flight
+        || scenario.crashes.unwrap_or(u8::MAX) > usual.crashes.unwrap_or(u8::MAX)
 }
 
 /// The first steps of this walk. They run without the monitor, so that harm which is near comes first.

@@ -1,10 +1,10 @@
 //! The results for programs. `model/actors.json` is this output, and its fields are promised.
 
 use quorate_actors::Bug;
-use quorate_actors::results::{Outcome, Report, no_harm_found, steps};
+use quorate_actors::results::{Report, no_harm_found, steps};
+use quorate_actors::search::Outcome;
 use serde_json::{Map, Value, json};
 
-use crate::ctrl_c;
 use crate::tables::word;
 
 pub(crate) fn json(report: &Report) -> Value {
@@ -29,7 +29,7 @@ pub(crate) fn json(report: &Report) -> Value {
     let bug = if report.bug == Bug::None { None } else { Some(format!("{:?}", report.bug)) };
     // A script may take an empty list for a pass, so an interruption counts as a failure here.
     let mut failures = report.failures();
-    failures.extend(report.interruptions().into_iter().map(ctrl_c::with_true_cause));
+    failures.extend(report.interruptions());
 
     json!({
         "passed": report.has_passed(),

@@ -6,6 +6,7 @@ mod explorer;
 mod help;
 mod jobs;
 mod json;
+mod options;
 mod progress;
 mod request;
 mod tables;
@@ -16,7 +17,8 @@ use std::panic;
 use std::process::ExitCode;
 use std::sync::Once;
 
-use quorate_actors::results::{Outcome, Report};
+use quorate_actors::results::Report;
+use quorate_actors::search::Outcome;
 use quorate_actors::{Bug, uses_symmetry};
 
 use request::Request;
@@ -103,7 +105,11 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
         return writeln!(stdout(), "{json:#}");
     }
 
-    let mut paragraphs = vec![ctrl_c::with_true_cause(findings(report))];
+    let code = match report.bug {
+        Bug::None => "on Quorate's production protocol code",
+        _ => "with that bug in the protocol",
+    };
+    let mut paragraphs = vec![report.findings(Some(code))];
     if request.is_whole_deep_check() && report.run().is_none() {
         paragraphs.push(deep::limits());
     }
@@ -111,18 +117,8 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
         paragraphs.push(tables::details(report));
     }
     paragraphs.extend(note_on_symmetry(report, request).map(str::to_owned));
-    paragraphs.push(ctrl_c::with_true_cause(report.verdict()));
+    paragraphs.push(report.verdict());
     writeln!(stdout(), "{}", paragraphs.join("\n\n"))
-}
-
-/// A report cannot know which code was checked, so the program adds that to the heading.
-fn findings(report: &Report) -> String {
-    let subject = "Raft's safety properties";
-    let code = match report.bug {
-        Bug::None => "on Quorate's production protocol code",
-        _ => "with that bug in the protocol",
-    };
-    report.findings().replacen(subject, &format!("{subject}, {code}"), 1)
 }
 
 /// Says how the searches have counted their states. The usual way is only worth a line under `-v`.

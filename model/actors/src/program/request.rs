@@ -1,10 +1,9 @@
 //! Reads the command line.
 
-use std::ops::RangeInclusive;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use quorate_actors::results::{DEFAULT_SEED, grouped};
+use quorate_actors::search::DEFAULT_SEED;
 use quorate_actors::{
     BUGS, Bug, DEEP, REFINES, RaftModel, SCENARIOS, Scenario, WALKS, every_change, families,
     model_for,
@@ -12,12 +11,13 @@ use quorate_actors::{
 use quorate_spec::Term;
 
 use crate::help::{ALIASES, EVERY_CHANGE, properties, unknown};
+use crate::options::OPTIONS;
 
 pub(crate) struct Request {
     /// The scenarios that the user has named.
     named: Vec<Scenario>,
-    bounds: Bounds,
-    address: Option<String>,
+    pub(crate) bounds: Bounds,
+    pub(crate) address: Option<String>,
     pub(crate) bug: Bug,
     pub(crate) property: Option<&'static str>,
     pub(crate) seed: u64,
@@ -31,13 +31,13 @@ pub(crate) struct Request {
 
 /// The bounds that replace those of each scenario.
 #[derive(Default)]
-struct Bounds {
-    terms: Option<usize>,
-    in_flight: Option<usize>,
+pub(crate) struct Bounds {
+    pub(crate) terms: Option<usize>,
+    pub(crate) in_flight: Option<usize>,
     /// `Some(None)` allows any number.
-    crashes: Option<Option<u8>>,
-    steps: Option<usize>,
-    skips_monitor: bool,
+    pub(crate) crashes: Option<Option<u8>>,
+    pub(crate) steps: Option<usize>,
+    pub(crate) skips_monitor: bool,
 }
 
 impl Request {
@@ -61,15 +61,8 @@ impl Request {
         while let Some(word) = words.next() {
             match word {
                 "explore" => request.explore = true,
-                "--deep" => request.deep = true,
-                "--json" => request.json = true,
-                "--no-refines" => request.bounds.skips_monitor = true,
-                "-v" | "--verbose" => request.verbose = true,
-                _ if !word.starts_with("--") => request.add_name(word)?,
-                _ => match word.split_once('=') {
-                    Some((option, value)) => request.set(option, Some(value))?,
-                    None => request.set(word, words.next())?,
-                },
+                _ if word.starts_with('-') => request.set(word, &mut words)?,
+                _ => request.add_name(word)?,
             }
         }
 
@@ -161,25 +154,23 @@ impl Request {
         Ok(())
     }
 
-    fn set(&mut self, option: &str, value: Option<&str>) -> Result<(), String> {
-        match option {
-            "--terms" => self.bounds.terms = Some(number(option, value, 1..=1_000_000)?),
-            "--in-flight" => self.bounds.in_flight = Some(number(option, value, 1..=1_000)?),
-            "--steps" => self.bounds.steps = Some(number(option, value, 1..=4_000_000_000)?),
-            "--threads" => self.threads = number(option, value, 1..=1_024)?,
-            "--crashes" => self.bounds.crashes = Some(crashes(value)?),
-            "--time-limit" => self.time_limit = Some(time_limit(value)?),
-            "--seed" => {
-                let seed = value.and_then(|text| text.parse().ok());
-                self.seed = seed.ok_or("--seed needs a whole number, such as 7.")?;
-            }
-            "--address" => self.address = Some(value.ok_or("--address needs HOST:PORT.")?.into()),
-            "--deep" | "--json" | "--verbose" | "--no-refines" => {
-                return Err(format!("{option} takes no value."));
-            }
-            _ => return Err(unknown(option)),
-        }
-        Ok(())
+    /// The value follows an equals sign, or is the next word.
+    fn set<'a>(
+        &mut self,
+        word: &'a str,
+        rest: &mut impl Iterator<Item = &'a str>,
+    ) -> Result<(), String> {
+        let (name, attached) =
+            word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
+        let flag =
+            OPTIONS.iter().find(|it| it.names.contains(&name)).ok_or_else(|| unknown(name))?;
+
+        let value = match (flag.value, attached) {
+            (None, Some(_)) => return Err(format!("{name} takes no value.")),
+            (Some(_), None) => rest.next(),
+            _ => attached,
+        };
+        (flag.set)(self, value.unwrap_or_default()).map_err(|need| format!("{name} needs {need}."))
     }
 
     fn check_combination(&self) -> Result<(), &'static str> {
@@ -233,36 +224,4 @@ impl Bounds {
         }
         scenario
     }
-}
-
-/// The option's value. It may have commas between its thousands, like the program's own numbers.
-fn number(
-    option: &str,
-    value: Option<&str>,
-    range: RangeInclusive<usize>,
-) -> Result<usize, String> {
-    let digits = value.unwrap_or_default().replace([',', '_'], "");
-    match digits.parse() {
-        Ok(number) if range.contains(&number) => Ok(number),
-        _ => Err(format!(
-            "{option} needs a whole number from {} to {}.",
-            range.start(),
-            grouped(*range.end())
-        )),
-    }
-}
-
-fn crashes(value: Option<&str>) -> Result<Option<u8>, &'static str> {
-    match value.unwrap_or_default().parse() {
-        _ if value == Some("any") => Ok(None),
-        Ok(most @ 0..=100) => Ok(Some(most)),
-        _ => Err("--crashes needs a whole number from 0 to 100, or `any`."),
-    }
-}
-
-fn time_limit(value: Option<&str>) -> Result<Instant, &'static str> {
-    let seconds = value.and_then(|text| text.parse().ok()).filter(|seconds| *seconds > 0.0);
-    let limit = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    let end = limit.and_then(|limit| Instant::now().checked_add(limit));
-    end.ok_or("--time-limit needs a number of seconds above 0, such as 60.")
 }

@@ -1,9 +1,9 @@
 //! The commands that a result tells the user to run next.
 
 use super::bounds::changed_bounds;
-use super::{DEFAULT_SEED, Outcome, Run};
+use super::{DEFAULT_SEED, Outcome};
 use crate::names::is_built_in;
-use crate::scenarios::family_with_added_inputs;
+use crate::scenarios::family_of;
 use crate::{Bug, SCENARIOS, Scenario, WALKS};
 
 pub(super) const PROGRAM: &str = "cargo run -p quorate-actors --";
@@ -12,7 +12,7 @@ pub(super) const PROGRAM: &str = "cargo run -p quorate-actors --";
 pub(super) fn can_repeat(outcome: &Outcome) -> bool {
     has_arguments(&outcome.scenario)
         && outcome.verdicts.iter().all(|(name, _)| is_built_in(name))
-        && !outcome.run.as_ref().is_some_and(Run::is_from_another_crate)
+        && !outcome.run.as_ref().is_some_and(|run| run.is_from_another_crate)
 }
 
 /// Whether a name and some flags give a scenario with the same runs.
@@ -55,7 +55,9 @@ pub(super) fn command_for_harm(
     let is_unchanged = changed_bounds(scenario).is_empty() && seed == DEFAULT_SEED;
 
     // The default check delivers no added input, so this family takes its place.
-    let family = family_with_added_inputs(scenario.name);
+    let has_added_inputs =
+        scenario.has_stores || scenario.loses_snapshots || scenario.shares_snapshots;
+    let family = family_of(scenario.name).filter(|_| has_added_inputs);
     let has_wider_check = is_default || family.is_some();
 
     // The harm often lies in another scenario than the first wrong step.

@@ -44,7 +44,7 @@ pub(super) fn table(rows: &[Row], has_commands: bool) -> Vec<String> {
     for row in begun.iter().filter(|row| row.bounds().ticks > 0) {
         sentences.push(format!("In `{}`: {}", row.name, clocks(row.bounds())));
     }
-    if begun.iter().any(|row| row.bounds().added_inputs().loses_snapshots) {
+    if begun.iter().any(|row| row.bounds().loses_snapshots) {
         sentences.push("Where a crash loses a snapshot, only leaders take snapshots.".to_owned());
     }
     sentences.extend(left_out(rows));
@@ -158,21 +158,20 @@ fn line(cells: [String; 7], additions: &[String]) -> String {
 /// How the bounds of this scenario differ from [`BOUNDS`].
 fn additions(scenario: &Scenario) -> Vec<String> {
     let Scenario { max_term, max_candidates, last_sending_term, in_flight, .. } = *scenario;
-    let added = scenario.added_inputs();
     let mut additions = Vec::new();
 
     for (has_it, words) in [
-        (scenario.has_two_requests(), "any 2 requests"),
+        (scenario.requests_for_any_voters == 2, "any 2 requests"),
         (max_term > Term(1) && scenario.may_campaign.is_some(), "only n0 campaigns"),
         (max_candidates == Some(2), "2 campaigns at once"),
         (max_term > Term(1) && last_sending_term == Some(Term(2)), "2nd leader sends too"),
         (scenario.learners != Group::default(), "joining as learners"),
         (scenario.has_transfers, "handovers"),
         (scenario.ticks > 0, "leases and clocks"),
-        (scenario.has_snapshots && !added.loses_snapshots, "snapshots"),
-        (added.loses_snapshots, "lost snapshots"),
-        (added.shares_snapshots, "copies of snapshots"),
-        (added.has_stores, "durable stores"),
+        (scenario.has_snapshots && !scenario.loses_snapshots, "snapshots"),
+        (scenario.loses_snapshots, "lost snapshots"),
+        (scenario.shares_snapshots, "copies of snapshots"),
+        (scenario.has_stores, "durable stores"),
         (scenario.has_slow_disks, "slow disks"),
         (scenario.is_lossy, "lost messages"),
     ] {

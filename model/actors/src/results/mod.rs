@@ -24,6 +24,4 @@ pub use report::{Report, no_harm_found, steps, visited};
 pub use story::{Steps, story};
 pub use text::{grouped, wrapped};
 
-#[allow(deprecated)]
-pub use crate::deprecated::interrupt;
-pub use crate::search::{DEFAULT_SEED, Outcome, Run, Verdict, search};
+use crate::search::{DEFAULT_SEED, Outcome, Run, Verdict};

@@ -29,7 +29,7 @@ const EVENTS: [Bound; 4] = [
     },
     Bound {
         nouns: ["change of voters", "changes of voters"],
-        value: |it| if it.new_voters.is_some() { it.most_requests().into() } else { 0 },
+        value: |it| u64::from(it.requests_for_any_voters).max(it.new_voters.is_some().into()),
     },
 ];
 
@@ -108,12 +108,12 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
     };
 
     let disks = places(|it| it.has_slow_disks);
-    let snapshots = places(|it| it.has_snapshots && !it.added_inputs().loses_snapshots);
-    let stores = places(|it| it.added_inputs().has_stores);
-    let losses = places(|it| it.added_inputs().loses_snapshots);
-    let copies = places(|it| it.added_inputs().shares_snapshots);
+    let snapshots = places(|it| it.has_snapshots && !it.loses_snapshots);
+    let stores = places(|it| it.has_stores);
+    let losses = places(|it| it.loses_snapshots);
+    let copies = places(|it| it.shares_snapshots);
     let clocks = places(|it| it.ticks > 0);
-    let notices = places(Scenario::has_room_for_notices);
+    let notices = places(|it| it.has_room_for_notices);
     let limits = places(|it| !limits_of_behaviour(it).is_empty());
 
     let sentences = [

@@ -13,7 +13,7 @@ pub(super) fn with_each_change(bounds: Scenario, count: u8) -> Vec<Scenario> {
         let start = Scenario { servers: Group::first(count), voters: Group::first(old), ..bounds };
 
         // With two requests, the search itself chooses the new voters.
-        if start.has_two_requests() {
+        if start.allows_any_voters() {
             scenarios.push(start);
             continue;
         }
@@ -47,7 +47,7 @@ fn keeping(kept: Group, start: Scenario) -> Vec<Scenario> {
 /// requests, the name has the first voters and all servers: `01-of-012`.
 pub(super) fn name_of(change: &Scenario) -> String {
     let old = digits(change.voters);
-    if change.has_two_requests() {
+    if change.allows_any_voters() {
         return format!("{old}-of-{}", digits(change.servers));
     }
 

@@ -6,7 +6,7 @@ use super::{ANY_NUMBER, COARSE, FINE, PLAIN, group};
 use crate::Scenario;
 
 /// These take seconds.
-pub const SMALL: [Scenario; 4] = [FIVE, VOTES, RESTART, OVERTAKE];
+pub(super) const SMALL: [Scenario; 3] = [FIVE, RESTART, OVERTAKE];
 
 /// These take up to minutes.
 pub const LARGE: [Scenario; 5] = [SHRINK, GROW, OUTAGE, CROSS, NEWCOMER];
@@ -25,17 +25,6 @@ const FIVE: Scenario = Scenario {
     max_pre_candidates: Some(1),
     last_sending_term: Some(Term(1)),
     is_lossy: false,
-    ..PLAIN
-};
-
-/// Another name for `elect`.
-const VOTES: Scenario = Scenario {
-    name: "votes",
-    witnesses: &["RivalInLeadersTerm", "RestartedVoter"],
-    servers: group(&[0, 1, 2]),
-    max_term: Term(1),
-    in_flight: 1,
-    crashes: ANY_NUMBER,
     ..PLAIN
 };
 

@@ -1,8 +1,8 @@
 //! The bounds of the random walks, which no search could exhaust.
 
-use quorate_spec::{Duration, Term};
+use quorate_spec::Term;
 
-use super::{ANY_NUMBER, FINE, NO_LEASE, group};
+use super::{ANY_NUMBER, FINE, NO_LEASE, PLAIN, group};
 use crate::Scenario;
 
 /// What the program and the tests sample by default.
@@ -10,36 +10,15 @@ pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
 
 /// The base of every walk. A walk may ask for any members, and limits no behaviour.
 const WALK: Scenario = Scenario {
-    name: "",
-    witnesses: &[],
-    is_monitored: true,
-    keeps_journals: false,
-    servers: group(&[0, 1, 2]),
-    voters: group(&[0, 1, 2]),
-    learners: group(&[]),
-    new_voters: None,
-    new_learners: group(&[]),
-    led: false,
     max_term: Term(20),
     in_flight: 16,
-    duplicates: false,
     crashes: ANY_NUMBER,
-    loses_disks: false,
     commands: ANY_NUMBER,
     reads: ANY_NUMBER,
-    params: FINE,
-    tick: Duration(1),
-    ticks: 200,
     has_slow_disks: true,
     has_snapshots: true,
     has_transfers: true,
-    steps: 1_000_000,
-    may_campaign: None,
-    max_candidates: None,
-    max_pre_candidates: None,
-    last_sending_term: None,
-    batch: None,
-    is_lossy: true,
+    ..PLAIN
 };
 
 /// Three voters with clocks and leases.

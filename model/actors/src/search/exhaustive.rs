@@ -11,7 +11,7 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::outcome::{Findings, Run};
 use super::shorten::shorten;
-use super::{Search, Sightings, Stage, decides, is_safety};
+use super::{Searcher, Sightings, Stage, decides, is_safety};
 use crate::symmetry::symmetry_of;
 use crate::{Action, RaftModel, Setup};
 
@@ -25,7 +25,7 @@ struct LongRun {
     actions: Vec<Action>,
 }
 
-impl Search<'_> {
+impl Searcher<'_> {
     /// The search begins anew. It keeps the `near` findings, because it may end early.
     pub(super) fn exhaust(&self, model: &RaftModel, near: &Findings) -> Findings {
         let (mut findings, long_run) = self.as_with_one_thread(model);
@@ -39,7 +39,7 @@ impl Search<'_> {
     /// panic first. One thread repeats itself exactly.
     fn as_with_one_thread(&self, model: &RaftModel) -> (Findings, Option<LongRun>) {
         // Without a thread, Stateright would end at once, as if it had judged every state.
-        let threads = self.threads.max(1);
+        let threads = self.search.threads.max(1);
 
         let first = self.depth_first(model, threads, Stage::First);
         if threads == 1 || matches!(first, Ok((_, None))) {
@@ -110,7 +110,7 @@ impl Search<'_> {
         let (judged, witnesses) = all.partition(|it| is_safety(it) || self.is_goal(it));
 
         let sightings = Arc::new(Sightings::of(witnesses));
-        let cfg = Setup { sightings, ..Setup::from(model.cfg.scenario) };
+        let cfg = Setup { sightings, ..Setup::new(model.cfg.scenario) };
 
         let mut watched = RaftModel { cfg, properties: judged, ..model.clone() };
         watched.properties.push(Property::sometimes(STOP, |model: &RaftModel, state| {
@@ -122,7 +122,7 @@ impl Search<'_> {
 
     /// `None` at the time limit, because no command could find a half-shortened run again.
     fn short_run(&self, model: &RaftModel, long_run: LongRun) -> Option<Run> {
-        let near = self.breadth_first(model, self.most_states, Stage::Shorten);
+        let near = self.breadth_first(model, self.search.most_states, Stage::Shorten);
         if near.run.is_some() {
             return near.run;
         }

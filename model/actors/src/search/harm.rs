@@ -1,7 +1,7 @@
 //! Looks for harm after only Refines has failed. The monitor stops a search at the first wrong step,
 //! which comes before its harm.
 
-use super::{Outcome, Search, Stage};
+use super::{Outcome, Searcher, Stage};
 use crate::{RaftModel, without_monitor};
 
 /// How far a search without the monitor went, if it found no harm.
@@ -13,24 +13,27 @@ pub struct SearchForHarm {
     pub is_complete: bool,
 }
 
-impl Search<'_> {
+impl Searcher<'_> {
     /// Adds only violations and their run. All other verdicts stay, so Refines stays violated.
     pub(super) fn add_harm(&self, model: &RaftModel, mut outcome: Outcome) -> Outcome {
-        let mut unmonitored = without_monitor(model);
-        unmonitored.cfg.scenario.steps = model.cfg.steps.min(self.most_states);
+        let most = self.search.most_states;
+        let unmonitored = without_monitor(model, model.cfg.steps.min(most));
 
         // A search for the broken property ends in the same way, so `explore` opens the same run.
-        let second = if model.cfg.is_sampled() {
-            self.walk(&unmonitored, Stage::Harm)
+        let (second, is_complete) = if model.cfg.is_sampled() {
+            let second = self.walk(&unmonitored, Stage::Harm);
+            let is_complete = second.is_complete() && model.cfg.steps <= most;
+            (second, is_complete)
         } else {
-            self.breadth_first(&unmonitored, self.most_states, Stage::Harm).judge(&unmonitored)
+            let findings = self.breadth_first(&unmonitored, most, Stage::Harm);
+            let is_complete = findings.is_complete;
+            (self.judge(findings, &unmonitored), is_complete)
         };
 
         outcome.add_violations_of(&second);
         if second.run.is_some() {
             outcome.run = second.run;
         } else if let Some(run) = &mut outcome.run {
-            let is_complete = second.is_complete() && unmonitored.cfg.steps == model.cfg.steps;
             run.search_for_harm = Some(SearchForHarm { states: second.states, is_complete });
         }
         outcome

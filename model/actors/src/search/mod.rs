@@ -13,12 +13,13 @@ mod shorten;
 mod shortest;
 mod sightings;
 
+use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use stateright::{Expectation, Property};
 
 use crate::names::built_in;
-use crate::{REFINES, RaftModel, State, deprecated};
+use crate::{REFINES, RaftModel, State};
 pub use harm::SearchForHarm;
 use outcome::Findings;
 pub use outcome::{Outcome, Run, Verdict};
@@ -26,9 +27,6 @@ pub(crate) use sightings::Sightings;
 
 /// The seed of the walks, unless the user chooses another.
 pub const DEFAULT_SEED: u64 = 1;
-
-/// Under a wider bound, so many states are searched breadth first, before Stateright's search begins.
-const NEAR_STATES: usize = 300_000;
 
 /// The default of [`Search::most_states`].
 const MOST_STATES: usize = 1_000_000;
@@ -45,10 +43,28 @@ pub struct Search<'a> {
     pub seed: u64,
     /// The number of Stateright's threads. It changes no outcome, and 0 counts as 1.
     pub threads: usize,
+    /// So many states are searched breadth first, before Stateright's search begins. Within wide bounds,
+    /// a depth-first search can pass by a short run for millions of states.
+    pub near_states: usize,
     /// After a failure: how far to look for the shortest run, and for the harm of a rejected step.
     pub most_states: usize,
-    /// Gets the number of states in the present stage. To end the search, it returns `Break` from then on.
-    pub progress: &'a dyn Fn(Stage, usize) -> ControlFlow<()>,
+    /// Gets the number of states in the present stage. To end the search, it returns `Break`.
+    pub progress: &'a dyn Fn(Stage, usize) -> ControlFlow<Interruption>,
+}
+
+/// Why a search has ended before it had an answer.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Interruption {
+    /// Its time was over.
+    TimeLimit,
+    /// The user has ended it.
+    CtrlC,
+}
+
+/// A [`Search`] while it runs.
+struct Searcher<'a> {
+    search: Search<'a>,
+    interruption: Cell<Option<Interruption>>,
 }
 
 /// What a search is doing.
@@ -71,6 +87,7 @@ impl Default for Search<'_> {
             wanted: None,
             seed: DEFAULT_SEED,
             threads: 1,
+            near_states: 0,
             most_states: MOST_STATES,
             progress: &|_, _| ControlFlow::Continue(()),
         }
@@ -89,11 +106,7 @@ pub fn search(
 ) -> Outcome {
     let progress = |_, states| {
         progress(states);
-        if deprecated::is_interrupted() {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+        ControlFlow::Continue(())
     };
     Search { wanted, seed, progress: &progress, ..Search::default() }.run(&model)
 }
@@ -107,10 +120,11 @@ impl Search<'_> {
     /// - If the model lacks a name of your own that the search wants or the scenario lists. A wanted
     ///   built-in name that the model lacks is [`Verdict::Unchecked`].
     /// - If the first state is outside the bounds.
+    /// - If the model's servers, network or crashes differ from its scenario.
     pub fn run(&self, model: &RaftModel) -> Outcome {
         refusals::assert_can_judge(model, self.wanted);
 
-        let mut outcome = self.outcome(model);
+        let mut outcome = Searcher { search: *self, interruption: Cell::new(None) }.outcome(model);
 
         // Each built-in property has a verdict already, but a witness only if the model has it.
         if let Some(name) = self.wanted.and_then(built_in)
@@ -120,10 +134,12 @@ impl Search<'_> {
         }
         outcome
     }
+}
 
+impl Searcher<'_> {
     fn outcome(&self, model: &RaftModel) -> Outcome {
         if self.is_stopped(Stage::First, 0) {
-            return Findings::default().judge(model);
+            return self.judge(Findings::default(), model);
         }
 
         let outcome = if model.cfg.is_sampled() {
@@ -133,24 +149,24 @@ impl Search<'_> {
         };
 
         let only_refines_fails = outcome.run.as_ref().is_some_and(|run| run.property == REFINES);
-        if only_refines_fails && self.wanted.is_none() {
+        if only_refines_fails && self.search.wanted.is_none() {
             return self.add_harm(model, outcome);
         }
         outcome
     }
 
     fn visit_all(&self, model: &RaftModel) -> Outcome {
-        // Within wide bounds, a depth-first search can pass by a short run for millions of states.
-        let near = if model.cfg.has_wider_bound() {
-            self.breadth_first(model, NEAR_STATES, Stage::First)
-        } else {
-            Findings::default()
+        let near = match self.search.near_states {
+            0 => Findings::default(),
+            most => self.breadth_first(model, most, Stage::First),
         };
 
-        if near.run.is_some() {
-            return near.judge(model);
-        }
-        self.exhaust(model, &near).judge(model)
+        let findings = if near.run.is_some() { near } else { self.exhaust(model, &near) };
+        self.judge(findings, model)
+    }
+
+    fn judge(&self, findings: Findings, model: &RaftModel) -> Outcome {
+        findings.judge(model, self.interruption.get())
     }
 
     /// The properties that end the search, or the wanted witness.
@@ -159,12 +175,14 @@ impl Search<'_> {
     }
 
     fn is_goal(&self, property: &Property<RaftModel>) -> bool {
-        self.wanted.map_or(is_safety(property), |name| name == property.name)
+        self.search.wanted.map_or(is_safety(property), |name| name == property.name)
     }
 
     /// Also reports the progress.
     fn is_stopped(&self, stage: Stage, states: usize) -> bool {
-        (self.progress)(stage, states).is_break()
+        let present = (self.search.progress)(stage, states).break_value();
+        self.interruption.set(self.interruption.get().or(present));
+        self.interruption.get().is_some()
     }
 }
 

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use quorate_spec::Term;
 use stateright::{Model, Path, Property};
 
-use super::{SearchForHarm, decides, is_safety};
+use super::{Interruption, SearchForHarm, decides, is_safety};
 use crate::origin::is_original;
 use crate::results::story;
 use crate::{Action, Invariant, PROPERTIES, REFINES, RaftModel, Scenario, State, with_monitor};
 
-/// Ends the story of a run that no command can find. A field of [`Run`] for that would break programs.
+/// Ends the story of a run that no command can find.
 const FROM_ANOTHER_CRATE: &str =
     " The model has code from another crate, so the program quorate-actors cannot open this run.";
 
@@ -28,8 +28,8 @@ pub struct Outcome {
     pub verdicts: Vec<(&'static str, Verdict)>,
     /// The run that ended the search.
     pub run: Option<Run>,
-    /// Whether a limit ended the search before it had a run.
-    pub is_interrupted: bool,
+    /// What ended the search before it had a run, unless the search came to its end.
+    pub interruption: Option<Interruption>,
 }
 
 /// What a search says about a property or a witness.
@@ -67,16 +67,14 @@ pub struct Run {
     pub story: String,
     /// After a failure of Refines: how far a second search has looked for harm in vain.
     pub search_for_harm: Option<SearchForHarm>,
+    /// Whether the model had a user's code, so that the program cannot find this run.
+    pub is_from_another_crate: bool,
 }
 
 impl Run {
     /// Otherwise the run is the example of a witness.
     pub fn is_counterexample(&self) -> bool {
         self.verb == "violates"
-    }
-
-    pub(crate) fn is_from_another_crate(&self) -> bool {
-        self.story.ends_with(FROM_ANOTHER_CRATE)
     }
 
     /// Replays these actions through the monitor. The run is about the first goal that its last state decides.
@@ -92,12 +90,13 @@ impl Run {
         let goal = goal.expect("the run ends at a goal");
 
         let mut story = story(goal.name, &path.clone().into_vec());
-        if !is_original(model) {
+        let is_from_another_crate = !is_original(model);
+        if is_from_another_crate {
             story += FROM_ANOTHER_CRATE;
         }
 
         let verb = if is_safety(goal) { "violates" } else { "reaches" };
-        Run { property: goal.name, verb, path, story, search_for_harm: None }
+        Run { property: goal.name, verb, path, story, search_for_harm: None, is_from_another_crate }
     }
 }
 
@@ -105,7 +104,7 @@ impl Outcome {
     /// Whether the search has visited every state, or the walks have taken all their steps.
     /// A model without any step is complete after its first state.
     pub fn is_complete(&self) -> bool {
-        self.run.is_none() && !self.is_interrupted
+        self.run.is_none() && self.interruption.is_none()
     }
 
     /// Whether this property or witness has this verdict.
@@ -141,7 +140,11 @@ impl Findings {
         self.states = self.states.max(other.states);
     }
 
-    pub(super) fn judge(mut self, model: &RaftModel) -> Outcome {
+    pub(super) fn judge(
+        mut self,
+        model: &RaftModel,
+        interruption: Option<Interruption>,
+    ) -> Outcome {
         let (properties, witnesses): (Vec<_>, Vec<_>) =
             model.properties.iter().partition(|it| is_safety(it));
 
@@ -174,7 +177,7 @@ impl Findings {
             walks: 0,
             highest_term: Term(0),
             verdicts,
-            is_interrupted: self.run.is_none() && !self.is_complete,
+            interruption: interruption.filter(|_| self.run.is_none() && !self.is_complete),
             run: self.run,
         }
     }

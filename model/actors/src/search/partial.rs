@@ -6,11 +6,11 @@ use stateright::Property;
 use super::outcome::{Findings, Outcome, Run};
 use super::shorten::shorten;
 use super::shortest::{End, shortest};
-use super::{Search, Sightings, Stage, decides};
+use super::{Searcher, Sightings, Stage, decides};
 use crate::walk::sample;
 use crate::{RaftModel, State, servers_of};
 
-impl Search<'_> {
+impl Searcher<'_> {
     /// Looks for a shortest run to a goal, within so many states.
     pub(super) fn breadth_first(&self, model: &RaftModel, most: usize, stage: Stage) -> Findings {
         let mut visits = Visits::new(self, model, stage);
@@ -29,7 +29,7 @@ impl Search<'_> {
         let mut visits = Visits::new(self, model, stage);
         let mut highest_term = Term(0);
 
-        let sample = sample(model, self.seed, &mut |state| {
+        let sample = sample(model, self.search.seed, &mut |state| {
             highest_term =
                 servers_of(state).map(|s| s.node.current_term()).fold(highest_term, Term::max);
             visits.ends_at(state)
@@ -42,13 +42,18 @@ impl Search<'_> {
         });
 
         let findings = Findings { run, is_complete, ..visits.findings() };
-        Outcome { states: sample.steps, walks: sample.walks, highest_term, ..findings.judge(model) }
+        Outcome {
+            states: sample.steps,
+            walks: sample.walks,
+            highest_term,
+            ..self.judge(findings, model)
+        }
     }
 }
 
 /// Counts and judges the visited states.
 struct Visits<'a> {
-    search: &'a Search<'a>,
+    search: &'a Searcher<'a>,
     model: &'a RaftModel,
     stage: Stage,
     sightings: Sightings,
@@ -56,7 +61,7 @@ struct Visits<'a> {
 }
 
 impl<'a> Visits<'a> {
-    fn new(search: &'a Search<'a>, model: &'a RaftModel, stage: Stage) -> Self {
+    fn new(search: &'a Searcher<'a>, model: &'a RaftModel, stage: Stage) -> Self {
         // After a failure, only the run matters.
         let mut properties = model.properties.clone();
         properties.retain(|it| stage == Stage::First || search.is_goal(it));

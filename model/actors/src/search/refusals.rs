@@ -1,7 +1,5 @@
 //! Objects to the questions that a search would answer with a false pass.
 
-use std::io::{Write, stderr};
-
 use stateright::{Expectation, Model, Property};
 
 use crate::RaftModel;
@@ -9,6 +7,12 @@ use crate::names::{assert_unambiguous, is_built_in};
 use crate::origin::keeps_scenario;
 
 pub(super) fn assert_can_judge(model: &RaftModel, wanted: Option<&str>) {
+    assert!(
+        keeps_scenario(model),
+        "The model's servers, network or crashes differ from its scenario `{}`, so a report would name \
+         the wrong bounds. Change the scenario, and build a new model from it.",
+        model.cfg.name
+    );
     assert_unambiguous(&model.properties);
 
     for Property { expectation, name, .. } in &model.properties {
@@ -33,13 +37,4 @@ pub(super) fn assert_can_judge(model: &RaftModel, wanted: Option<&str>) {
         "The first state of `{}` is outside the bounds, so no state would be checked. Widen the bounds.",
         model.cfg.name
     );
-
-    // No refusal, because release 11 accepts this, and a narrower bound does no harm.
-    if !keeps_scenario(model) {
-        let _ = writeln!(
-            stderr(),
-            "Warning: the servers ignore your change of `model.cfg.scenario`, so the search may cover \
-             less than its report says. Change the scenario before you build the model."
-        );
-    }
 }
