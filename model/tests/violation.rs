@@ -93,9 +93,10 @@ fn format_2_depends_on_no_order_of_fields_and_skips_those_of_later_releases() {
     let read = |text: &str| ViolationStory::of_file(text).unwrap().unwrap().step;
     let export = fs::read_to_string(fixture("format-2.json")).unwrap();
 
-    // A `Value` sorts the fields by their names.
     let mut fields: Value = export.parse().unwrap();
-    fields["monitor"]["node"]["later_field"] = 7.into();
+    let node = fields["monitor"]["node"].as_object_mut().unwrap();
+    node.insert("later_field".to_owned(), 7.into());
+    *node = node.clone().into_iter().rev().collect();
     let mut bytes = Vec::new();
     ciborium::into_writer(&fields, &mut bytes).unwrap();
 

@@ -76,6 +76,14 @@ impl Drop for Explorer {
 }
 
 #[test]
+fn a_saved_run_opens_in_the_explorer_at_its_last_step() {
+    let explorer = Explorer::open("--trace tests/fixtures/double-vote.json");
+    assert!(explorer.said.contains("This run violates ElectionSafety"), "{}", explorer.said);
+    assert_eq!(explorer.steps.matches('/').count(), 14);
+    assert!(explorer.picture().contains("n0 and n1 both lead term 1"));
+}
+
+#[test]
 fn a_violation_fails_the_check_and_has_a_run() {
     let (code, scenario) = check("NoPreVote");
     assert_eq!(code, Some(1));

@@ -78,6 +78,11 @@ pub fn import(text: &str) -> Result<Imported, String> {
         return SavedRun::parse(&file).map(|run| Imported::Saved(run.into()));
     }
 
+    if file.get("quorate_actors_run").is_some() {
+        return Err("this is a run of the actor model: open it with \
+                    `cargo run -p quorate-actors -- explore --trace FILE`"
+            .to_owned());
+    }
     read_export(&file)
 }
 

@@ -12,6 +12,11 @@ use quorate_actors::search::Run;
 use quorate_actors::{Bug, RaftModel, Scenario, State, model_for, with_monitor};
 use stateright::{Expectation, Model};
 
+/// Stateright would serve the working directory's folder `ui`, such as `model/ui`, in place of its own page.
+pub(crate) fn leave_working_directory() {
+    let _ = std::env::set_current_dir("/");
+}
+
 /// Serves until the process ends.
 pub(crate) fn serve(
     scenario: Scenario,

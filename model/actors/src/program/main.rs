@@ -3,6 +3,7 @@
 mod ctrl_c;
 mod deep;
 mod explorer;
+mod files;
 mod help;
 mod jobs;
 mod json;
@@ -55,6 +56,9 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     }
 
     let request = Request::parse(words)?;
+    if let Some(file) = &request.trace {
+        return files::open(file, &request);
+    }
     if request.explore {
         return explore(&request);
     }
@@ -63,13 +67,14 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     let outcomes = jobs::search_all(&request);
     let report = report(&outcomes, &request);
     print(&report, &request)?;
+    if let Some(file) = &request.export {
+        files::save(&report, file)?;
+    }
     Ok(exit_code(&report))
 }
 
 fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
-    // Stateright would serve the working directory's folder `ui`, such as `model/ui`, in place of its own page.
-    let _ = std::env::set_current_dir("/");
-
+    explorer::leave_working_directory();
     let listener = explorer::reserve(request.address())?;
 
     let has_no_bug = request.bug == Bug::None;

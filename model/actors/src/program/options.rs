@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorate_actors::results::grouped;
 
+use crate::files;
 use crate::request::Request;
 
 /// One option of the command line.
@@ -83,6 +84,18 @@ pub(crate) const OPTIONS: &[Flag] = &[
         value: None,
         about: "prints the result for programs",
         set: |request, _| store(&mut request.json, true),
+    },
+    Flag {
+        names: &["--export"],
+        value: Some("FILE"),
+        about: "saves the run of a violation or a witness as JSON",
+        set: |request, text| store(&mut request.export, files::to_save(text)?),
+    },
+    Flag {
+        names: &["--trace"],
+        value: Some("FILE"),
+        about: "replays a saved run, instead of a search",
+        set: |request, text| store(&mut request.trace, files::to_open(text)?),
     },
     Flag {
         names: &["--address"],

@@ -1,5 +1,6 @@
 //! Reads the command line.
 
+use std::path::PathBuf;
 use std::thread;
 use std::time::Instant;
 
@@ -10,6 +11,7 @@ use quorate_actors::{
 };
 use quorate_spec::Term;
 
+use crate::files;
 use crate::help::{ALIASES, EVERY_CHANGE, properties, unknown};
 use crate::options::OPTIONS;
 
@@ -18,6 +20,10 @@ pub(crate) struct Request {
     named: Vec<Scenario>,
     pub(crate) bounds: Bounds,
     pub(crate) address: Option<String>,
+    pub(crate) export: Option<PathBuf>,
+    pub(crate) trace: Option<PathBuf>,
+    /// The names and options on the command line, without the values that follow options.
+    pub(crate) words: Vec<String>,
     pub(crate) bug: Bug,
     pub(crate) property: Option<&'static str>,
     pub(crate) seed: u64,
@@ -46,6 +52,9 @@ impl Request {
             named: Vec::new(),
             bounds: Bounds::default(),
             address: None,
+            export: None,
+            trace: None,
+            words: Vec::new(),
             bug: Bug::None,
             property: None,
             seed: DEFAULT_SEED,
@@ -59,6 +68,7 @@ impl Request {
 
         let mut words = words.iter().map(String::as_str);
         while let Some(word) = words.next() {
+            request.words.push(word.to_owned());
             match word {
                 "explore" => request.explore = true,
                 _ if word.starts_with('-') => request.set(word, &mut words)?,
@@ -66,6 +76,7 @@ impl Request {
             }
         }
 
+        files::check_combination(&request)?;
         if request.deep {
             request.deepen()?;
         }

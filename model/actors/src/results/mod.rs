@@ -13,6 +13,8 @@ pub mod page;
 mod ranges;
 mod rejections;
 mod report;
+#[doc(hidden)]
+pub mod saved;
 pub(crate) mod story;
 mod summary;
 mod text;

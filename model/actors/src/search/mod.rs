@@ -192,6 +192,6 @@ fn is_safety(property: &Property<RaftModel>) -> bool {
 }
 
 /// Whether the state breaks this property, or shows this witness.
-fn decides(property: &Property<RaftModel>, model: &RaftModel, state: &State) -> bool {
+pub(crate) fn decides(property: &Property<RaftModel>, model: &RaftModel, state: &State) -> bool {
     (property.condition)(model, state) != is_safety(property)
 }

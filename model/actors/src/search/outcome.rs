@@ -78,7 +78,7 @@ impl Run {
     }
 
     /// Replays these actions through the monitor. The run is about the first goal that its last state decides.
-    pub(super) fn of<'a>(
+    pub(crate) fn of<'a>(
         model: &RaftModel,
         goals: impl IntoIterator<Item = &'a Property<RaftModel>>,
         actions: &[Action],
