@@ -58,7 +58,7 @@
 //!                                        owns the protocol's state
 //! ```
 //!
-//! The protocol is the function [`quorate_spec::Protocol::step_any`]. The model checker explores this
+//! The protocol is the function [`quorate_spec::Protocol::step`]. The model checker explores this
 //! function, and the driver calls it. So this crate moves bytes, reads the clock and performs the
 //! effects of each step. These decisions about safety remain:
 //!

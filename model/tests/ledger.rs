@@ -9,7 +9,7 @@ use quorate_checker::search::check::{CheckOptions, SliceResult, check};
 use quorate_checker::slices;
 use quorate_model::ledger;
 use quorate_model::ledger::results::{Record, RecordedResult, ResultFile, SPECIFICATION};
-use quorate_spec::property::{AddedClaim, Claim};
+use quorate_spec::property::Claim;
 
 fn run(name: &str) -> SliceResult {
     let slice = slices::named(name).expect("the slice exists");
@@ -81,7 +81,6 @@ fn the_claims_page_has_a_row_for_each_claim() {
     let (_, table) = text.split_once("## All claims").expect("it is a heading");
     let rows = |claim: &Claim| table.matches(&format!("| [{claim}](")).count();
     assert!(Claim::ALL.iter().all(|claim| rows(claim) == 1), "each claim has a row");
-    assert!(AddedClaim::ALL.iter().all(|claim| table.contains(&format!("| {claim} |"))));
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod fewer_guesses;
 mod frozen;
 mod generated;
 mod guesses;
+mod hidden_violation;
 mod hosts;
 mod idle_settings;
 mod imports;

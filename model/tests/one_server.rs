@@ -77,9 +77,9 @@ fn every_check_has_its_pinned_result_and_all_witnesses_occur() {
     }
 }
 
-/// The gate skips the test of all checks, and only these two have the added inputs.
+/// The gate skips the test of all checks, and only these two have lost snapshots and known commits.
 #[test]
-fn the_checks_of_the_added_inputs_have_their_pinned_results() {
+fn the_checks_of_lost_snapshots_have_their_pinned_results() {
     let (code, text, errors) = run("check one-server-added one-server-random-added");
     assert_eq!(code, 0, "{text}{errors}");
     assert!(text.contains("2 one-server checks as expected"), "{text}");

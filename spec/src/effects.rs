@@ -10,7 +10,7 @@ use crate::message::{Envelope, Message};
 use crate::read_view::ReadView;
 use crate::refusal::Refusal;
 use crate::role::Transition;
-use crate::types::{EntryId, Index, NodeId, Token, WriteId};
+use crate::types::{EntryId, Index, NodeId, Term, Token, WriteId};
 
 /// An input: something that happens to a node.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -61,6 +61,37 @@ pub enum Input {
     /// A client asks for a linearizable read (thesis §6.4). The leader and its followers all accept
     /// reads. [`Effects::reads`] answers each read once, now or later, unless the node stops.
     Read(Token),
+    /// The node's own durable store has applied this entry, for example before a restart. A server whose log
+    /// has the entry commits it (rule S17).
+    Committed {
+        /// The entry.
+        entry: EntryId,
+        /// A term in which some server knew the entry to be committed. A server in a lower term refuses the
+        /// input. If your store obeys [`Node::storable_index`](crate::Node::storable_index), pass the node's term.
+        term: Term,
+    },
+    /// A message has arrived at a server whose snapshot is lost (rules S13, S14). Give such a server only the
+    /// inputs that [`Rules::takes_without_snapshot`](crate::Rules::takes_without_snapshot) allows.
+    ReceiveWithoutSnapshot(Envelope),
+    /// The driver has a snapshot for a peer, which need not be on the disk. A leader sends it as an
+    /// InstallSnapshot, and any other server as a [copy](crate::Body::SnapshotCopy) (rule S18).
+    SendSnapshot {
+        /// The peer.
+        to: NodeId,
+        /// The last entry that the snapshot covers.
+        index: Index,
+    },
+}
+
+impl Input {
+    /// The message that has arrived, whether or not the server has its snapshot.
+    #[must_use]
+    pub fn received(&self) -> Option<&Envelope> {
+        let (Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope)) = self else {
+            return None;
+        };
+        Some(envelope)
+    }
 }
 
 /// What the driver has to do after a step. **Perform the effects in the order of the fields**, and

@@ -13,6 +13,7 @@
 //!   Read ──────────────┤      deterministic       ├──▶ proposed  the ids of the new entries
 //!   TransferLeadership ┤                          └──▶ reads     the index to serve each read at
 //!   Campaign ──────────┤
+//!   Committed ─────────┤
 //!   Snapshot… ─────────┘
 //!
 //!   peer has room ──────▶ Protocol::poll_transmit(node) ──▶ the next request, through the Gate
@@ -27,10 +28,9 @@
 //! entry ([`EntryId`]).
 //!
 //! * [`Protocol`]: the entry points.
-//! * [`AddedInput`], [`AddedBody`]: the inputs and messages that [`Input`] and [`Body`] lack.
+//! * [`Input`], [`Body`]: each input, and each message.
 //! * [`transition`]: the steps, one file for each part of the protocol.
 //! * [`rules`]: every rule that safety depends on, one function each.
-//! * [`lost_snapshot`]: the rules for a server whose snapshot has rotted.
 //! * [`property`]: the claims that the checker tests, as functions.
 //!
 //! # Writing a driver
@@ -57,7 +57,6 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod added;
 #[cfg(feature = "checker")]
 mod checker;
 pub mod configuration;
@@ -65,7 +64,6 @@ pub mod durable;
 pub mod effects;
 mod gate;
 pub mod log;
-pub mod lost_snapshot;
 pub mod message;
 pub mod monitor;
 mod node;
@@ -82,8 +80,9 @@ pub mod transition;
 pub mod types;
 #[doc(hidden)]
 pub mod watermark;
+#[cfg(feature = "serde")]
+mod wire;
 
-pub use added::{AddedBody, AddedEnvelope, AddedInput, AddedOutgoing, AnyInput, MessageView};
 #[cfg(feature = "checker")]
 pub use checker::renumber::{Numbers, Renumber};
 #[cfg(feature = "checker")]

@@ -5,9 +5,6 @@ use core::fmt;
 use crate::log::{Entries, Snapshot};
 use crate::types::{EntryId, Index, Instant, NodeId, Term, Token};
 
-/// The round of a pre-vote that belongs to no campaign.
-pub(crate) const NO_ROUND: Instant = Instant(u64::MAX);
-
 /// A message with its sender and receiver.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -23,7 +20,6 @@ pub struct Envelope {
 /// A message: the sender's term, a stamp, and the request or reply itself. The sender's disk has
 /// the term before the message leaves (rule P1).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Message {
     /// The sender's current term. This holds for pre-votes too: a pre-vote asks about the next term
     /// but carries the current one.
@@ -60,13 +56,11 @@ impl fmt::Debug for Stamp {
     }
 }
 
-/// The requests and replies of Raft.
+/// The requests and replies of Raft. A variant's position is part of its bytes, so a new one goes at the end.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
     /// "If I campaigned in the next term, would you vote for me?" (thesis §9.6).
-    ///
-    /// With the last instant as its `round`, this is another message: see [`Message::view`].
     PreVote {
         /// The last entry of the sender's log.
         last: EntryId,
@@ -131,6 +125,20 @@ pub enum Body {
         /// The follower may serve the read once it has applied this entry.
         index: Index,
     },
+    /// "Was I removed?" A learner that hears no leader asks all members (rule J13).
+    RemovalInquiry,
+    /// The reply to a RemovalInquiry. The learner ignores it: a dismissal is an AppendEntries.
+    RemovalInquiryReply {
+        /// The term that the inquiry carried.
+        asked_in: Term,
+        /// Whether the sender would grant a pre-vote to an empty log.
+        granted: bool,
+    },
+    /// A snapshot for a server that has lost its own. Any member may send it (rule S15).
+    SnapshotCopy(Snapshot),
+    /// The sender has lost its snapshot up to this entry, so the entry is committed (rule S16). No step
+    /// sends this message: the receiver's driver makes it of a peer's request for a snapshot.
+    SnapshotLost(EntryId),
 }
 
 /// The result of an AppendEntries or an InstallSnapshot.
@@ -184,11 +192,19 @@ pub enum Kind {
     ReadIndex,
     /// [`Body::ReadIndexReply`].
     ReadIndexReply,
+    /// [`Body::RemovalInquiry`].
+    RemovalInquiry,
+    /// [`Body::RemovalInquiryReply`].
+    RemovalInquiryReply,
+    /// [`Body::SnapshotCopy`].
+    SnapshotCopy,
+    /// [`Body::SnapshotLost`].
+    SnapshotLost,
 }
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 14] = [
+    pub const ALL: [Kind; 18] = [
         Kind::PreVote,
         Kind::PreVoteGrant,
         Kind::PreVoteRejection,
@@ -203,6 +219,10 @@ impl Kind {
         Kind::TimeoutNow,
         Kind::ReadIndex,
         Kind::ReadIndexReply,
+        Kind::RemovalInquiry,
+        Kind::RemovalInquiryReply,
+        Kind::SnapshotCopy,
+        Kind::SnapshotLost,
     ];
 
     /// Whether this is a request and not a reply. A request carries times of its sender's clock, a
@@ -217,6 +237,7 @@ impl Kind {
                 | Kind::InstallSnapshot
                 | Kind::TimeoutNow
                 | Kind::ReadIndex
+                | Kind::RemovalInquiry
         )
     }
 }
@@ -230,14 +251,13 @@ impl Message {
 }
 
 impl Body {
-    /// Whether [`Message::view`] names this a RemovalInquiry, or the reply to one.
-    #[doc(hidden)]
+    /// The snapshot that this message brings. The driver sends that snapshot's bytes with it.
     #[must_use]
-    pub fn is_inquiry(&self) -> bool {
-        matches!(
-            self,
-            Body::PreVote { round: NO_ROUND, .. } | Body::PreVoteReply { round: NO_ROUND, .. }
-        )
+    pub fn snapshot(&self) -> Option<&Snapshot> {
+        let (Body::InstallSnapshot { snapshot } | Body::SnapshotCopy(snapshot)) = self else {
+            return None;
+        };
+        Some(snapshot)
     }
 
     /// The kind of this body.
@@ -258,6 +278,10 @@ impl Body {
             Body::TimeoutNow => Kind::TimeoutNow,
             Body::ReadIndex { .. } => Kind::ReadIndex,
             Body::ReadIndexReply { .. } => Kind::ReadIndexReply,
+            Body::RemovalInquiry => Kind::RemovalInquiry,
+            Body::RemovalInquiryReply { .. } => Kind::RemovalInquiryReply,
+            Body::SnapshotCopy(_) => Kind::SnapshotCopy,
+            Body::SnapshotLost(_) => Kind::SnapshotLost,
         }
     }
 }

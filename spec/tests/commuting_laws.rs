@@ -153,15 +153,14 @@ fn prop_a_step_commutes_with_renumbering_the_writes() {
             let less = |id: WriteId| WriteId(id.0.saturating_sub(by));
             let moved_move = match &chosen {
                 Move::Input(Input::Persisted(id)) => Move::Input(Input::Persisted(less(*id))),
-                Move::Input(_) | Move::Added(_) | Move::Wait(_) | Move::Poll(..) => chosen.clone(),
+                Move::Input(_) | Move::Wait(_) | Move::Poll(..) => chosen.clone(),
             };
             let moved_outcome = play(&mut moved, (moved_move, draw));
             let mut outcome = play(&mut server, (chosen, draw));
-            let Outcome { effects, request, added } = &mut outcome;
+            let Outcome { effects, request } = &mut outcome;
             effects.persist.iter_mut().for_each(|persist| persist.id = less(persist.id));
             let outgoing = effects.send.iter_mut().chain(request);
             outgoing.for_each(|outgoing| outgoing.needs = less(outgoing.needs));
-            added.iter_mut().for_each(|outgoing| outgoing.needs = less(outgoing.needs));
             assert_eq!(moved_outcome, outcome);
             let mut node = server.node.clone();
             assert_eq!(node.renumber_writes(), by + moved.node.renumber_writes());
@@ -354,24 +353,37 @@ fn renamed_server(server: &Server, new_name: NewName<'_>) -> Server {
 
 fn renamed_move(mut chosen: Move, new_name: NewName<'_>) -> Move {
     match &mut chosen {
-        Move::Input(Input::Receive(envelope)) => envelope.rename(new_name),
+        Move::Input(Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope)) => {
+            envelope.rename(new_name)
+        }
         Move::Input(Input::ChangeMembers(target)) => target.rename(new_name),
-        Move::Added(input) => input.rename(new_name),
         Move::Poll(peer, _)
-        | Move::Input(Input::SnapshotFailed { peer, .. } | Input::TransferLeadership(peer)) => {
+        | Move::Input(
+            Input::SnapshotFailed { peer, .. }
+            | Input::TransferLeadership(peer)
+            | Input::SendSnapshot { to: peer, .. },
+        ) => {
             peer.rename(new_name);
         }
-        Move::Wait(_) | Move::Input(_) => {}
+        Move::Wait(_)
+        | Move::Input(
+            Input::Tick
+            | Input::Persisted(_)
+            | Input::Propose { .. }
+            | Input::SnapshotTaken { .. }
+            | Input::Campaign
+            | Input::Read(_)
+            | Input::Committed { .. },
+        ) => {}
     }
     chosen
 }
 
 fn renamed_outcome(mut outcome: Outcome, new_name: NewName<'_>) -> Outcome {
-    let Outcome { effects, request, added } = &mut outcome;
+    let Outcome { effects, request } = &mut outcome;
     effects.persist.iter_mut().for_each(|persist| persist.write.rename(new_name));
     effects.install.iter_mut().for_each(|snapshot| snapshot.rename(new_name));
     effects.publish.iter_mut().for_each(|view| view.leader.rename(new_name));
-    added.iter_mut().for_each(|outgoing| outgoing.envelope.rename(new_name));
 
     for Outgoing { to, message, .. } in effects.send.iter_mut().chain(request) {
         to.rename(new_name);
@@ -422,7 +434,10 @@ fn a_learner_asks_the_same_members_whatever_the_order_of_their_names() {
     learner.now = learner.node.election_deadline().0;
 
     let inquiries = learner.clone().step(Input::Tick).send;
-    assert!(inquiries.iter().all(|sent| sent.message.body.is_inquiry()), "{inquiries:?}");
+    assert!(
+        inquiries.iter().all(|sent| sent.message.body == Body::RemovalInquiry),
+        "{inquiries:?}"
+    );
     assert_eq!(Vec::from_iter(inquiries.iter().map(|sent| sent.to)), [n(2), n(3)]);
 
     let reversed = |id: NodeId| NodeId(9 - id.0);

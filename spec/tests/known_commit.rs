@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, AnyInput, Durable, Envelope, Index, Input, Instant, Kind,
-    Message, Moment, Node, Protocol, Snapshot, Sound, Term,
+    Body, Durable, Envelope, Index, Input, Instant, Kind, Message, Moment, Node, Protocol,
+    Snapshot, Sound, Term,
 };
 
-use crate::added::step;
 use crate::common::*;
+use crate::repair_claims::step;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct State {
@@ -31,21 +31,22 @@ enum Outcome {
 }
 
 /// `named` is the term that comes with the news of the commit.
-fn inputs(state: &State, named: Term) -> Vec<AnyInput> {
+fn inputs(state: &State, named: Term) -> Vec<Input> {
     let (last, to) = (entry(3, 2), n(1));
     let request = |term, body| {
         Input::Receive(Envelope { from: n(term), to, message: Message::new(Term(term), body) })
     };
-    let news = |body| AddedInput::Receive(AddedEnvelope { from: n(2), to, term: named, body });
+    let news =
+        |body| Input::Receive(Envelope { from: n(2), to, message: Message::new(named, body) });
     let term = if state.is_stored { state.node.current_term() } else { named };
     vec![
-        request(3, append(entry(1, 1), &[3], 1)).into(),
-        request(3, append(entry(2, 3), &[3], 1)).into(),
-        request(4, heartbeat(last, 4)).into(),
-        news(AddedBody::SnapshotLost(last)).into(),
-        news(AddedBody::SnapshotCopy(Snapshot::new(last, voters(&[1, 2, 3, 4, 5])))).into(),
-        AddedInput::Committed { entry: last, term }.into(),
-        Input::SnapshotTaken { index: last.index }.into(),
+        request(3, append(entry(1, 1), &[3], 1)),
+        request(3, append(entry(2, 3), &[3], 1)),
+        request(4, heartbeat(last, 4)),
+        news(Body::SnapshotLost(last)),
+        news(Body::SnapshotCopy(Snapshot::new(last, voters(&[1, 2, 3, 4, 5])))),
+        Input::Committed { entry: last, term },
+        Input::SnapshotTaken { index: last.index },
     ]
 }
 

@@ -12,7 +12,8 @@ use quorate_spec::log::Run;
 use quorate_spec::property::cluster::quorums_intersect;
 use quorate_spec::small::Set;
 use quorate_spec::{
-    Body, Configuration, Entries, EntryId, Gate, Index, Kind, NodeId, Sound, Target, Term, WriteId,
+    Body, Configuration, Entries, EntryId, Gate, Index, Kind, NodeId, Snapshot, Sound, Target,
+    Term, WriteId,
 };
 use quorate_test_seed::with_chosen_seeds;
 
@@ -281,9 +282,9 @@ fn prop_the_durability_gate_agrees_with_a_plain_list() {
     check(2_000, law as fn(Vec<Passage>));
 }
 
-/// `Kind::ALL` has every kind of message, and six of them are requests.
+/// `Kind::ALL` has every kind of message, and seven of them are requests.
 #[test]
-fn six_kinds_of_messages_are_requests() {
+fn seven_kinds_of_messages_are_requests() {
     let (id, granted) = (entry(1, 1), true);
     let bodies = [
         (pre_vote(id, 1), true),
@@ -300,6 +301,10 @@ fn six_kinds_of_messages_are_requests() {
         (Body::TimeoutNow, true),
         (read_index(7), true),
         (read_index_reply(7, 1), false),
+        (Body::RemovalInquiry, true),
+        (Body::RemovalInquiryReply { asked_in: id.term, granted }, false),
+        (Body::SnapshotCopy(Snapshot::new(id, voters(&[1]))), false),
+        (Body::SnapshotLost(id), false),
     ];
     assert_eq!(bodies.each_ref().map(|(body, _)| body.kind()), Kind::ALL);
     assert!(bodies.iter().all(|(body, asks)| body.kind().is_request() == *asks));

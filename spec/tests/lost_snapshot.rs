@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use quorate_spec::lost_snapshot::{LostSnapshotRules, copy, is_copy};
-use quorate_spec::{
-    Body, Durable, EntryId, Envelope, Index, Input, Log, Message, Params, Snapshot, Sound,
-};
+use quorate_spec::Rules;
+use quorate_spec::{Body, Durable, EntryId, Envelope, Index, Input, Log, Message, Params, Sound};
 use quorate_test_seed::with_chosen_seeds;
 
 use crate::common::dice::Dice;
-use crate::common::{E, Server, entry, install, n, params, voters};
+use crate::common::{E, Server, n, params, voters};
 
 /// The entries that a snapshot holds, from the first one on.
 type State = Vec<EntryId>;
@@ -48,7 +46,7 @@ impl Member {
 }
 
 struct Run<'r> {
-    rules: &'r dyn LostSnapshotRules,
+    rules: &'r dyn Rules,
     members: Vec<Member>,
     committed: State,
     /// Every copy that was ever sent may still arrive.
@@ -63,7 +61,7 @@ fn require(holds: bool, claim: Broken) -> Checked {
 }
 
 impl Run<'_> {
-    fn new(rules: &dyn LostSnapshotRules) -> Run<'_> {
+    fn new(rules: &dyn Rules) -> Run<'_> {
         let params = Params { pre_vote: false, stickiness: false, check_quorum: false, ..params() };
         let member = |id| Member {
             server: Server::start(id, Durable::genesis(voters(&[0, 1, 2])), params, 0),
@@ -125,7 +123,7 @@ impl Run<'_> {
             require(copies.count() >= 2, Broken::CommitCountsWholeCopies)?;
         }
         let says =
-            |body| if entries.is_some() { body } else { self.rules.says_without_snapshot(body) };
+            |body| if entries.is_some() { body } else { self.rules.says_without_snapshot(&body) };
         Ok(effects
             .send
             .into_iter()
@@ -224,10 +222,7 @@ impl Run<'_> {
 const USUAL_SEEDS: Range<u64> = 0..300;
 
 /// The first claim that fails, or how many snapshots a copy has replaced.
-fn check(
-    rules: &dyn LostSnapshotRules,
-    seeds: impl IntoIterator<Item = u64>,
-) -> Result<u64, Broken> {
+fn check(rules: &dyn Rules, seeds: impl IntoIterator<Item = u64>) -> Result<u64, Broken> {
     seeds.into_iter().try_fold(0, |repairs, seed| {
         let (mut run, mut dice) = (Run::new(rules), Dice(seed));
         (0..250).try_for_each(|_| run.act(&mut dice))?;
@@ -245,7 +240,7 @@ fn prop_servers_that_lose_their_snapshots_keep_every_claim() {
 macro_rules! mutant {
     ($guard:item) => {{
         struct Mutant;
-        impl LostSnapshotRules for Mutant {
+        impl Rules for Mutant {
             $guard
         }
         check(&Mutant, USUAL_SEEDS)
@@ -275,7 +270,7 @@ fn a_server_without_its_snapshot_must_start_no_election() {
 #[test]
 fn a_server_without_its_snapshot_must_still_vote() {
     let abstains = mutant!(
-        fn says_without_snapshot(&self, body: Body) -> Body {
+        fn says_without_snapshot(&self, body: &Body) -> Body {
             let is_vote = matches!(body, Body::RequestVoteReply { .. });
             if is_vote {
                 Body::RequestVoteReply { granted: false }
@@ -290,8 +285,8 @@ fn a_server_without_its_snapshot_must_still_vote() {
 #[test]
 fn a_server_without_its_snapshot_must_acknowledge_nothing() {
     let acknowledges = mutant!(
-        fn says_without_snapshot(&self, body: Body) -> Body {
-            body
+        fn says_without_snapshot(&self, body: &Body) -> Body {
+            body.clone()
         }
     );
     assert_eq!(acknowledges, Err(Broken::CommitCountsWholeCopies));
@@ -320,13 +315,4 @@ fn a_helper_must_have_the_very_entry_that_the_peer_names() {
         }
     );
     assert_eq!(by_index, Err(Broken::StateIsCommitted));
-}
-
-#[test]
-fn only_a_copy_counts_as_a_copy() {
-    let (last, members) = (entry(5, 2), voters(&[1, 2]));
-    let message = copy(Snapshot::new(last, members.clone()));
-    assert!(is_copy(&message));
-    assert!(!is_copy(&Message::new(last.term, install(last, members))));
-    assert!(!is_copy(&Message { body: Body::TimeoutNow, ..message }));
 }

@@ -3,8 +3,6 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod abstractions;
-mod added;
-mod added_inputs;
 mod check_quorum;
 mod claims;
 mod common;
@@ -34,6 +32,8 @@ mod refuted;
 mod removed_learners;
 mod removed_servers;
 mod renumber;
+mod repair_claims;
+mod repair_steps;
 mod replaced_rules;
 mod replication;
 mod small_laws;
@@ -45,3 +45,4 @@ mod transfer;
 mod values;
 mod watermarks;
 mod well_formed;
+mod wire;

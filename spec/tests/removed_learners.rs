@@ -51,7 +51,7 @@ fn the_leader_tells_a_removed_learner_again_and_the_learner_stops_asking() {
     leader.sync();
     leader.receive(2, 1, accepted(1));
     let question = inquiry(&mut learner);
-    assert_eq!(question, pre_vote(entry(0, 0), u64::MAX), "every release knows this form");
+    assert_eq!(question, Body::RemovalInquiry);
     assert_eq!(leader.receive(4, 1, question.clone()).send.len(), 1, "a member gets no dismissal");
 
     leader.step(ask_for(&[1, 2, 3], &[5]));

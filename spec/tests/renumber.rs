@@ -6,8 +6,7 @@ use crate::common::play::{Outcome, play};
 use crate::common::script::{Move, Start, Turn};
 use crate::common::*;
 use quorate_spec::{
-    AddedInput, AddedOutgoing, Body, Configuration, Effects, Entries, EntryId, Fatal, Index, Input,
-    Limit, Log, Node, Numbers, Outgoing, Renumber, Term,
+    Body, Effects, EntryId, Fatal, Index, Input, Limit, Node, Numbers, Outgoing, Renumber, Term,
 };
 
 /// There are many, so that the law fails for a rule such as `index < 100`. Together with a script's own
@@ -35,8 +34,7 @@ fn counts_from_nothing(node: &Node, chosen: &Move) -> bool {
     // A read may depend on the index of the term's first entry, which the added entries raise.
     let reads = match chosen {
         Move::Input(Input::Read(_)) => true,
-        Move::Input(Input::Receive(envelope))
-        | Move::Added(AddedInput::ReceiveWithoutSnapshot(envelope)) => {
+        Move::Input(Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope)) => {
             matches!(envelope.message.body, Body::ReadIndex { .. })
         }
         _ => false,
@@ -46,23 +44,27 @@ fn counts_from_nothing(node: &Node, chosen: &Move) -> bool {
 }
 
 fn moved(chosen: &Move) -> Move {
-    match chosen.clone() {
-        Move::Input(Input::Receive(mut envelope)) => {
-            envelope.message.renumber(LATER);
-            Move::Input(Input::Receive(envelope))
+    let Move::Input(mut input) = chosen.clone() else { return chosen.clone() };
+    match &mut input {
+        Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope) => {
+            envelope.message.renumber(LATER)
         }
-        Move::Input(Input::SnapshotTaken { index }) => {
-            Move::Input(Input::SnapshotTaken { index: (LATER.index)(index) })
+        Input::SnapshotTaken { index }
+        | Input::SnapshotFailed { index, .. }
+        | Input::SendSnapshot { index, .. } => *index = (LATER.index)(*index),
+        Input::Committed { entry, term } => {
+            *entry = moved_id(*entry);
+            *term = (LATER.term)(*term);
         }
-        Move::Input(Input::SnapshotFailed { peer, index }) => {
-            Move::Input(Input::SnapshotFailed { peer, index: (LATER.index)(index) })
-        }
-        Move::Added(mut input) => {
-            input.renumber(LATER);
-            Move::Added(input)
-        }
-        other => other,
+        Input::Tick
+        | Input::Persisted(_)
+        | Input::Propose { .. }
+        | Input::ChangeMembers(_)
+        | Input::Campaign
+        | Input::TransferLeadership(_)
+        | Input::Read(_) => {}
     }
+    Move::Input(input)
 }
 
 fn renumber_effects(effects: &mut Effects) {
@@ -75,14 +77,6 @@ fn renumber_effects(effects: &mut Effects) {
     }
     for Outgoing { message, .. } in &mut effects.send {
         message.renumber(LATER);
-
-        // A learner's inquiry has the form of a pre-vote, with a constant in place of its last entry.
-        // A search's renumbering keeps term 0, and so that constant. `LATER` does not.
-        if message.body.is_inquiry()
-            && let Body::PreVote { last, .. } = &mut message.body
-        {
-            *last = EntryId::ZERO;
-        }
     }
     if let Some(view) = &mut effects.publish {
         view.term = (LATER.term)(view.term);
@@ -110,11 +104,11 @@ fn move_notices_behind_the_added_entries(effects: &mut Effects) {
     }
 }
 
-/// Plays one move. A request counts as one of its effects. Also returns the added messages.
-fn effects_of(server: &mut Server, chosen: (Move, u64)) -> (Effects, Vec<AddedOutgoing>) {
-    let Outcome { mut effects, request, added } = play(server, chosen);
+/// Plays one move. A request counts as one of its effects.
+fn effects_of(server: &mut Server, chosen: (Move, u64)) -> Effects {
+    let Outcome { mut effects, request } = play(server, chosen);
     effects.send.extend(request);
-    (effects, added)
+    effects
 }
 
 /// Plays the move at this server and at a renumbered copy, and compares the results. Returns the
@@ -124,14 +118,13 @@ fn assert_commutes(server: &mut Server, (chosen, draw): (Move, u64)) -> Effects 
     later.node.renumber(LATER);
     let is_comparable = !counts_from_nothing(&server.node, &chosen);
 
-    let (mut effects, mut added) = effects_of(server, (chosen.clone(), draw));
-    let (mut later_effects, later_added) = effects_of(&mut later, (moved(&chosen), draw));
+    let mut effects = effects_of(server, (chosen.clone(), draw));
+    let mut later_effects = effects_of(&mut later, (moved(&chosen), draw));
 
     renumber_effects(&mut effects);
-    added.iter_mut().for_each(|outgoing| outgoing.envelope.renumber(LATER));
 
     // Only a step sends notices. A poll's request begins where the peer's log is thought to end.
-    if matches!(chosen, Move::Input(_) | Move::Added(_)) {
+    if matches!(chosen, Move::Input(_)) {
         move_notices_behind_the_added_entries(&mut effects);
     }
 
@@ -142,7 +135,6 @@ fn assert_commutes(server: &mut Server, (chosen, draw): (Move, u64)) -> Effects 
         let mut node = server.node.clone();
         node.renumber(LATER);
         assert_eq!((&node, &effects), (&later.node, &later_effects), "{chosen:?}");
-        assert_eq!(added, later_added, "{chosen:?}");
     }
     effects
 }
@@ -173,31 +165,4 @@ fn the_notice_of_a_removal_by_entry_1_follows_the_added_entries() {
     let last_added = entry(ADDED_ENTRIES, 8);
     let notice = append_configuration(last_added, 8, voters(&[1, 2, 4]), ADDED_ENTRIES + 1);
     assert!(sent(&effects).contains(&(3, notice)), "{effects:?}");
-}
-
-#[test]
-fn the_inquiry_of_a_learner_names_no_entry_however_the_log_is_numbered() {
-    let configuration = Configuration { learners: voters(&[1]).voters, ..voters(&[2]) };
-    let mut server = Setup { configuration, log: vec![1], ..Setup::default() }.start();
-    server.now = server.node.election_deadline().0;
-
-    let effects = assert_commutes(&mut server, (Move::Input(Input::Tick), 0));
-    assert!(effects.send[0].message.body.is_inquiry(), "{effects:?}");
-}
-
-/// The model shortens long logs in this way. Of several equal entries the last one stays.
-#[test]
-fn renumbering_merges_entries_that_get_the_same_index() {
-    let log = |ids: &[(u64, u64)]| {
-        let mut log = Log::new(voters(&[1, 2, 3]));
-        for (term, index) in ids {
-            log.append(&Entries::of_term(Index(index - 1), Term(*term), 1));
-        }
-        log
-    };
-    let mut long = log(&[(1, 1), (1, 2), (4, 3), (6, 4), (6, 5)]);
-    let kept = [2, 4, 5];
-    let index = |at: Index| Index(kept.iter().filter(|kept| **kept <= at.0).count() as u64);
-    long.renumber(Numbers { term: &|term| Term(term.0 / 2), index: &index });
-    assert_eq!(long, log(&[(0, 1), (3, 2), (3, 3)]));
 }

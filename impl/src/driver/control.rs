@@ -1,9 +1,7 @@
 //! What operators ask of the task that owns a node.
 
-use quorate_spec::{
-    AddedEnvelope, Configuration, EntryId, Index, NodeId, Refusal, RoleName, Target, Term,
-};
-use tokio::sync::{mpsc, oneshot};
+use quorate_spec::{Configuration, EntryId, Index, NodeId, Refusal, RoleName, Target, Term};
+use tokio::sync::oneshot;
 
 use super::errors::ChangeError;
 use super::operators::followers::Follower;
@@ -24,19 +22,7 @@ pub(crate) enum Control {
     Transfer(Option<NodeId>, TransferAnswer),
     Snapshot(SnapshotAnswer),
     Upkeep(UpkeepEvent),
-    /// An added message of a peer.
-    Added(AddedEnvelope),
     Shutdown,
-}
-
-/// Queues an added message for the driver, or drops it. Peers get at most half of the queue, so that
-/// operators find room.
-pub(crate) fn offer_added(queue: &mpsc::WeakSender<Control>, envelope: AddedEnvelope) {
-    let Some(queue) = queue.upgrade() else { return };
-    let is_mostly_free = 2 * queue.capacity() > queue.max_capacity();
-    if is_mostly_free {
-        let _ = queue.try_send(Control::Added(envelope));
-    }
 }
 
 /// The state of a node at one moment.

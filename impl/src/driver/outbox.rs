@@ -5,16 +5,13 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use prometheus_client::metrics::counter::Counter;
-use quorate_spec::{
-    AddedEnvelope, AddedOutgoing, EntryId, Envelope, Gate, NodeId, Outgoing, Room, WriteId,
-};
+use quorate_spec::{EntryId, Envelope, Gate, NodeId, Outgoing, Room, WriteId};
 
 use crate::runtime::limits::{Limits, SizeLimit};
 use crate::storage::Lookup;
 use crate::storage::fetches::EntriesInMemory;
 use crate::storage::record::Record;
 use crate::storage::state::StateBytes;
-use crate::transport::forward::letter::Letter;
 use crate::transport::{Packet, Transport};
 
 /// The room in one request, in entries and in bytes. One entry always fits, because a large one
@@ -85,8 +82,6 @@ pub(crate) struct PacketOutbox {
     /// The packets that wait for a write. Each has its contents, because fetched data may be gone
     /// when the packet leaves.
     gate: Gate<Packet>,
-    /// The added messages that wait for a write.
-    added: Gate<AddedEnvelope>,
     persisted: WriteId,
     /// The limit for packets that wait for a write. The node answers each heartbeat separately, so
     /// its replies would pile up behind a disk that hangs.
@@ -106,7 +101,6 @@ impl PacketOutbox {
         PacketOutbox {
             id,
             gate: Gate::default(),
-            added: Gate::default(),
             persisted: WriteId::NONE,
             most,
             transport,
@@ -142,22 +136,6 @@ impl PacketOutbox {
         }
     }
 
-    /// The same for an added message.
-    pub(crate) fn post_added(&mut self, AddedOutgoing { needs, envelope }: AddedOutgoing) {
-        if needs > self.persisted && self.held() >= self.most.count {
-            self.dropped.inc();
-        } else if let Some(envelope) = self.added.pass(needs, envelope) {
-            self.send_added(envelope);
-        }
-    }
-
-    /// A packet has no room for an added message, so it travels as a letter.
-    fn send_added(&self, envelope: AddedEnvelope) {
-        if !self.transport.send_letter(envelope.to, Letter::Added(envelope).to_bytes()) {
-            self.dropped.inc();
-        }
-    }
-
     /// One packet with contents always fits, because a large one could never be sent otherwise.
     fn has_room_for(&self, packet: &Packet) -> bool {
         if self.held() >= self.most.count {
@@ -178,9 +156,6 @@ impl PacketOutbox {
         for packet in self.gate.persisted(id) {
             self.transport.send(packet);
         }
-        for envelope in self.added.persisted(id) {
-            self.send_added(envelope);
-        }
     }
 
     /// Whether the transport knows this node.
@@ -195,7 +170,7 @@ impl PacketOutbox {
 
     /// The number of messages that wait for a write.
     pub(crate) fn held(&self) -> usize {
-        self.gate.held().count() + self.added.held().count()
+        self.gate.held().count()
     }
 }
 
@@ -203,22 +178,17 @@ impl PacketOutbox {
 mod tests {
     use std::sync::Mutex;
 
-    use quorate_spec::{AddedBody, Body, Entries, Index, Instant, Message, Term};
+    use quorate_spec::{Body, Entries, Index, Instant, Message, Term};
 
     use super::*;
     use crate::storage::record::Content;
 
     #[derive(Default)]
-    struct Sent(Mutex<Vec<Packet>>, Mutex<Vec<Option<Letter>>>);
+    struct Sent(Mutex<Vec<Packet>>);
 
     impl Transport for Sent {
         fn send(&self, packet: Packet) {
             self.0.lock().expect("no thread has panicked").push(packet);
-        }
-
-        fn send_letter(&self, _: NodeId, letter: Arc<[u8]>) -> bool {
-            self.1.lock().expect("no thread has panicked").push(Letter::from_bytes(&letter));
-            true
         }
 
         fn knows(&self, _: NodeId) -> bool {
@@ -240,25 +210,6 @@ mod tests {
         let id = EntryId { term: Term(1), index: Index(1) };
         let record = Record { id, content: Content::Command(Arc::from([7; 4].as_slice())) };
         outbox.post(Outgoing { needs: WriteId(1), to: NodeId(2), message }, vec![record], None);
-    }
-
-    #[test]
-    fn an_added_message_waits_for_its_write_within_the_same_bound() {
-        let sent = Arc::new(Sent::default());
-        let letters = || sent.1.lock().expect("no thread has panicked").clone();
-        let mut outbox = outbox(&sent, (1, 16));
-        let to = |id| AddedEnvelope {
-            from: NodeId(1),
-            to: NodeId(id),
-            term: Term(1),
-            body: AddedBody::RemovalInquiry,
-        };
-        for id in [2, 3] {
-            outbox.post_added(AddedOutgoing { needs: WriteId(1), envelope: to(id) });
-        }
-        assert_eq!((letters(), outbox.dropped.get()), (vec![], 1));
-        outbox.persisted(WriteId(1));
-        assert_eq!(letters(), [Some(Letter::Added(to(2)))]);
     }
 
     #[test]

@@ -2,9 +2,7 @@
 //! [`Effects`](quorate_spec::Effects).
 
 use quorate_spec::durable::SnapshotWrite;
-use quorate_spec::{
-    AddedOutgoing, AnyInput, EntryId, Index, Input, Instant, Moment, Persist, ReadView,
-};
+use quorate_spec::{EntryId, Index, Input, Instant, Moment, Persist, ReadView};
 use tracing::trace_span;
 
 use super::Driver;
@@ -21,23 +19,21 @@ impl<H: NodeHost> Driver<H> {
     /// that the input stands for. Returns the time of the step.
     pub(super) fn take_step(
         &mut self,
-        input: impl Into<AnyInput>,
+        input: Input,
         source: ContentSource,
     ) -> Result<Instant, StopReason> {
-        let input = input.into();
         let moment = self.begin_step();
         let _within = trace_span!("step", now = moment.now.0, ?input).entered();
         let kept = self.verifier.keep(&input);
 
-        // This is `Protocol::step_any`, the function that the models check. The call goes through the host only
+        // This is `Protocol::step`, the function that the models check. The call goes through the host only
         // so that tests can watch or falsify a step.
-        let added =
-            self.host.step(&self.protocol, &mut self.node, moment, input, &mut self.effects);
+        self.host.step(&self.protocol, &mut self.node, moment, input, &mut self.effects);
 
         // A step that breaks a claim must have no effect, so the verifier goes first.
-        self.verifier.step(moment, kept, &self.node, &self.effects, &added)?;
+        self.verifier.step(moment, kept, &self.node, &self.effects)?;
         self.watch_step(moment.now);
-        self.perform(added, source, moment.now)?;
+        self.perform(source, moment.now)?;
 
         self.report();
         self.operators.stepped(&self.node, &self.protocol.params, moment.now);
@@ -46,12 +42,8 @@ impl<H: NodeHost> Driver<H> {
 
     /// Takes a step, unless the node must withhold this input from the protocol. Then sends the requests that
     /// are due.
-    pub(super) fn step(
-        &mut self,
-        input: impl Into<AnyInput>,
-        source: ContentSource,
-    ) -> Result<(), StopReason> {
-        let now = match self.admit(input.into()) {
+    pub(super) fn step(&mut self, input: Input, source: ContentSource) -> Result<(), StopReason> {
+        let now = match self.admit(input) {
             Some(input) => self.take_step(input, source)?,
             None => self.clock.now(),
         };
@@ -59,11 +51,11 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// The form in which the protocol gets this input, if at all.
-    fn admit(&self, input: AnyInput) -> Option<AnyInput> {
+    fn admit(&self, input: Input) -> Option<Input> {
         let input = self.snapshots.admit(input)?;
 
         // While the founders choose their first state, no request for a vote could leave.
-        let is_early_tick = self.lost_state.founders_choose() && input == Input::Tick.into();
+        let is_early_tick = self.lost_state.founders_choose() && input == Input::Tick;
         if is_early_tick { None } else { Some(input) }
     }
 
@@ -75,13 +67,8 @@ impl<H: NodeHost> Driver<H> {
         moment
     }
 
-    /// Performs the effects of the latest step in the order of their fields, then sends its added messages.
-    fn perform(
-        &mut self,
-        added: Vec<AddedOutgoing>,
-        source: ContentSource,
-        now: Instant,
-    ) -> Result<(), StopReason> {
+    /// Performs the effects of the latest step in the order of their fields.
+    fn perform(&mut self, source: ContentSource, now: Instant) -> Result<(), StopReason> {
         // The calls below borrow the whole driver, so the effects leave it meanwhile.
         let mut effects = std::mem::take(&mut self.effects);
         if let Some(fatal) = effects.fatal {
@@ -116,10 +103,6 @@ impl<H: NodeHost> Driver<H> {
             self.clients.reads.answered(answer);
         }
         self.effects = effects;
-
-        for sent in added {
-            self.send_added(sent, snapshot.as_ref());
-        }
         Ok(())
     }
 

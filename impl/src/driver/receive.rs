@@ -1,6 +1,6 @@
 //! Passes the packets of peers to the protocol.
 
-use quorate_spec::{AddedBody, AddedEnvelope, AddedInput, Body, Input, MessageView};
+use quorate_spec::{Body, Envelope, Input};
 
 use super::Driver;
 use super::snapshots::SnapshotEvent;
@@ -58,17 +58,8 @@ impl<H: NodeHost> Driver<H> {
 
     fn pass_to_protocol(&mut self, packet: Packet) -> Result<(), StopReason> {
         let Packet { envelope, records, state } = packet;
-        if let MessageView::Added(body @ AddedBody::SnapshotCopy(_)) = envelope.message.view() {
-            if !self.snapshots.takes_copies() {
-                return Ok(());
-            }
-            let term = envelope.message.term;
-            return self.receive_added(AddedEnvelope {
-                from: envelope.from,
-                to: envelope.to,
-                term,
-                body,
-            });
+        if let Body::SnapshotCopy(_) = envelope.message.body {
+            return self.receive_copy(envelope);
         }
 
         self.members.received(&self.node, &envelope.message);
@@ -80,18 +71,21 @@ impl<H: NodeHost> Driver<H> {
         self.step(Input::Receive(envelope), source)
     }
 
-    pub(super) fn receive_added(&mut self, envelope: AddedEnvelope) -> Result<(), StopReason> {
-        let is_refused = self.members.agreement.refuses(self.node.id(), envelope.from);
-        if is_refused || self.members.shown().is_old_copy() {
+    /// A copy says nothing about who leads. Its bytes are for the snapshots, and not for the log.
+    fn receive_copy(&mut self, envelope: Envelope) -> Result<(), StopReason> {
+        if !self.snapshots.takes_copies() {
+            return Ok(());
+        }
+        if self.members.shown().is_old_copy() {
             self.count_dropped();
             return Ok(());
         }
 
-        self.step(AddedInput::Receive(envelope), ContentSource::Protocol)
+        self.step(Input::Receive(envelope), ContentSource::Protocol)
     }
 }
 
 fn snapshot_in(packet: &Packet) -> Option<MachineState> {
-    let Body::InstallSnapshot { snapshot } = &packet.envelope.message.body else { return None };
+    let snapshot = packet.envelope.message.body.snapshot()?;
     Some(MachineState { last: snapshot.last, bytes: packet.state.clone()? })
 }

@@ -3,10 +3,7 @@
 //! A step returns its replies among its effects. The driver asks for requests afterwards, one at a time, because
 //! only the driver knows how much fits into each.
 
-use quorate_spec::{
-    AddedBody, AddedOutgoing, Body, Entries, EntryId, Instant, Limit, NodeId, Outgoing,
-    lost_snapshot,
-};
+use quorate_spec::{Body, Entries, EntryId, Instant, Limit, NodeId, Outgoing};
 
 use super::Driver;
 use super::snapshots::SnapshotEvent;
@@ -87,7 +84,9 @@ impl<H: NodeHost> Driver<H> {
     /// one that came with the step's input.
     pub(super) fn send(&mut self, outgoing: Outgoing, snapshot: Option<&StateBytes>) {
         let records = match &outgoing.message.body {
-            Body::InstallSnapshot { .. } => return self.send_snapshot(outgoing, snapshot),
+            Body::InstallSnapshot { .. } | Body::SnapshotCopy(_) => {
+                return self.send_snapshot(outgoing, snapshot);
+            }
             Body::AppendEntries { prev, entries, .. } => {
                 entries.ids(prev.index).map(|id| self.record_of(id, entries)).collect()
             }
@@ -107,18 +106,6 @@ impl<H: NodeHost> Driver<H> {
             return Some(Record { id, content: Content::Configuration });
         }
         self.storage.read(id).here()
-    }
-
-    /// Like [`Driver::send`], for an added message.
-    pub(super) fn send_added(&mut self, sent: AddedOutgoing, snapshot: Option<&StateBytes>) {
-        let AddedBody::SnapshotCopy(copy) = sent.envelope.body else {
-            return self.outbox.post_added(sent);
-        };
-
-        let to = sent.envelope.to;
-        let mut message = lost_snapshot::copy(copy);
-        message.term = sent.envelope.term;
-        self.send_snapshot(Outgoing { needs: sent.needs, to, message }, snapshot);
     }
 
     fn send_snapshot(&mut self, sent: Outgoing, bytes: Option<&StateBytes>) {

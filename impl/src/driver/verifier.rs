@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use prometheus_client::metrics::counter::Counter;
 use quorate_spec::monitor::{BrokenStep, Monitor};
-use quorate_spec::{AddedOutgoing, AnyInput, Effects, Instant, Moment, Node, Outgoing, Params};
+use quorate_spec::{Effects, Input, Instant, Moment, Node, Outgoing, Params};
 use tracing::error;
 
 use crate::driver::errors::StopReason;
@@ -110,7 +110,7 @@ impl Verifier {
     }
 
     /// The copy of an input that [`Verifier::step`] needs.
-    pub(crate) fn keep(&self, input: &AnyInput) -> Option<AnyInput> {
+    pub(crate) fn keep(&self, input: &Input) -> Option<Input> {
         self.monitor.as_ref().map(|_| input.clone())
     }
 
@@ -118,13 +118,12 @@ impl Verifier {
     pub(crate) fn step(
         &mut self,
         moment: Moment,
-        kept: Option<AnyInput>,
+        kept: Option<Input>,
         after: &Node,
         effects: &Effects,
-        added: &[AddedOutgoing],
     ) -> Result<(), StopReason> {
         let Some((monitor, input)) = self.monitor.as_mut().zip(kept) else { return Ok(()) };
-        monitor.step_any(moment, input, after, effects, added).map_err(|step| self.fail(step))?;
+        monitor.step(moment, input, after, effects).map_err(|step| self.fail(step))?;
         self.steps.inc();
         Ok(())
     }

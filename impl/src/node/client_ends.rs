@@ -13,7 +13,7 @@ use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
 use crate::client::{membership, raise_level, typed_first_state};
 use crate::driver::clients::reads::ReadPath;
-use crate::driver::control::{Control, offer_added};
+use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
 use crate::driver::{Drive, Driver};
 use crate::machine::StateMachine;
@@ -129,7 +129,7 @@ impl ClientEnds {
         handle
     }
 
-    /// Starts the task that takes the letters of peers. It passes added messages on to the driver.
+    /// Starts the task that takes the letters of peers.
     fn start_forwarder(
         &self,
         driver: &Driver<impl Drive>,
@@ -146,11 +146,6 @@ impl ClientEnds {
             known: self.shown.known,
         };
         let first = driver.host.unique();
-        let forwarder =
-            Forwarder::start(Arc::clone(transport), letters, node, &driver.limits, first);
-
-        let queue = self.control.downgrade();
-        forwarder.pass_added_to(move |envelope| offer_added(&queue, envelope));
-        forwarder
+        Forwarder::start(Arc::clone(transport), letters, node, &driver.limits, first)
     }
 }

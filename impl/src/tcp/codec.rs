@@ -126,7 +126,7 @@ fn take_packet(body: &[u8], accepts_snapshot: bool) -> Result<Packet, WireError>
     let (head, commands) = rest.split_at_checked(length).ok_or(WireError::Malformed)?;
 
     let (envelope, names) = take_envelope(head)?;
-    let installs = matches!(envelope.message.body, Body::InstallSnapshot { .. });
+    let installs = envelope.message.body.snapshot().is_some();
     let (commands, state) = match commands {
         [WHOLE_SNAPSHOT, state @ ..] if installs && accepts_snapshot => {
             (&[][..], Some(state.to_vec().into()))
@@ -145,7 +145,7 @@ fn take_packet(body: &[u8], accepts_snapshot: bool) -> Result<Packet, WireError>
 /// Decodes the message of a snapshot, which is sent in chunks.
 pub(crate) fn decode_install(body: &[u8]) -> Result<Envelope, WireError> {
     let (envelope, rest) = take_envelope(body)?;
-    let installs = matches!(envelope.message.body, Body::InstallSnapshot { .. });
+    let installs = envelope.message.body.snapshot().is_some();
     match rest {
         [] if installs && is_plausible(&envelope.message) => Ok(envelope),
         [] => Err(WireError::Implausible),
@@ -226,7 +226,9 @@ fn is_plausible(message: &Message) -> bool {
 
     let is_body_plausible = match &message.body {
         Body::PreVote { last, .. } | Body::RequestVote { last, .. } => entry(last),
-        Body::PreVoteReply { asked_in, .. } => *asked_in < Term::LIMIT,
+        Body::PreVoteReply { asked_in, .. } | Body::RemovalInquiryReply { asked_in, .. } => {
+            *asked_in < Term::LIMIT
+        }
         Body::AppendEntries { prev, entries, leader_commit } => {
             index(leader_commit) && entries.is_well_formed(*prev, message.term)
         }
@@ -234,12 +236,17 @@ fn is_plausible(message: &Message) -> bool {
         Body::AppendEntriesReply(AppendOutcome::Conflict { prev_index, hint }) => {
             index(prev_index) && entry(hint)
         }
-        Body::InstallSnapshot { snapshot } => snapshot.is_well_formed(message.term),
+        Body::InstallSnapshot { snapshot } | Body::SnapshotCopy(snapshot) => {
+            snapshot.is_well_formed(message.term)
+        }
         Body::ReadIndexReply { index: at, .. } => index(at),
         Body::AppendEntriesReply(AppendOutcome::Stale)
         | Body::RequestVoteReply { .. }
         | Body::TimeoutNow
-        | Body::ReadIndex { .. } => true,
+        | Body::ReadIndex { .. }
+        | Body::RemovalInquiry => true,
+        // Only the receiver's own driver makes this message.
+        Body::SnapshotLost(_) => false,
     };
     is_body_plausible && message.term < Term::LIMIT
 }

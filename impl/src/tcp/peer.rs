@@ -36,7 +36,6 @@ use crate::runtime::task::panics;
 use crate::storage::record::Payload;
 use crate::telemetry::traffic::{Moved, PeerTraffic};
 use crate::transport::Packet;
-use crate::transport::forward::letter::is_readable_in;
 use crate::transport::inbox::Weighed;
 
 /// A peer, and everything that is being sent to it.
@@ -431,16 +430,12 @@ fn encode_all<T>(
     count
 }
 
-/// Leaves out a letter that the peer's version does not have.
 fn put_letter(
     version: u8,
     letter: &Payload,
     limit: usize,
     buffer: &mut Vec<u8>,
 ) -> Result<(), WireError> {
-    if !is_readable_in(version, letter) {
-        return Ok(());
-    }
     frame::append(buffer, version, FrameKind::Letter, limit, |body| {
         body.extend_from_slice(letter);
         Ok(())

@@ -126,11 +126,10 @@ impl Samples {
 
     /// Three messages travel in the form of another, with `u64::MAX` as their round.
     fn disguised(&mut self) {
-        let round = Instant(u64::MAX);
-        let inquiry = Body::PreVote { last: EntryId::ZERO, round };
-        let reply = Body::PreVoteReply { asked_in: Term(3), round, granted: true };
+        let inquiry = Body::RemovalInquiry;
+        let reply = Body::RemovalInquiryReply { asked_in: Term(3), granted: true };
         let snapshot = Snapshot::new(id(4, 300), members());
-        let copy = Message { term: Term(5), ..quorate_spec::lost_snapshot::copy(snapshot) };
+        let copy = Message::new(Term(5), Body::SnapshotCopy(snapshot));
         let envelope = |message| Envelope { from: NodeId(1), to: NodeId(2), message };
         self.frame("SnapshotCopy", FrameKind::Finish, &envelope(copy.clone()));
 
@@ -139,10 +138,6 @@ impl Samples {
             ("RemovalInquiryReply", Message::new(Term(5), reply), None),
             ("SnapshotCopy", copy, Some(b"state".to_vec().into())),
         ] {
-            let quorate_spec::MessageView::Added(meaning) = message.view() else {
-                panic!("{name} is taken for the message whose form it has");
-            };
-            assert_eq!(variant(&meaning), name);
             self.encoded(name, Packet { envelope: envelope(message), records: Vec::new(), state });
         }
     }

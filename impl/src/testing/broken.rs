@@ -6,8 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate_spec::durable::HardState;
 use quorate_spec::{
-    AddedOutgoing, AnyInput, Durable, Effects, EntryId, Moment, Node, Persist, Protocol, ReadView,
-    WriteId,
+    Durable, Effects, EntryId, Input, Moment, Node, Persist, Protocol, ReadView, WriteId,
 };
 use tokio::sync::watch;
 
@@ -121,12 +120,11 @@ impl NodeHost for Falsifier {
         protocol: &Protocol,
         node: &mut Node,
         moment: Moment,
-        input: AnyInput,
+        input: Input,
         effects: &mut Effects,
-    ) -> Vec<AddedOutgoing> {
-        let added = protocol.step_any(node, moment, input, effects);
+    ) {
+        protocol.step(node, moment, input, effects);
         self.falsify(node, effects);
-        added
     }
 }
 

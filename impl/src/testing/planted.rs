@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use quorate_spec::monitor::BrokenStep;
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedOutgoing, AnyInput, Body, Configuration, Effects, EntryId,
-    Envelope, Instant, Message, MessageView, Moment, Node, NodeId, Params, Protocol, Refusal,
-    Rules, Sound, Term,
+    Body, Configuration, Effects, EntryId, Envelope, Index, Input, Instant, Message, Moment, Node,
+    NodeId, Outgoing, Params, Protocol, Refusal, Rules, Sound, Term,
 };
 
 use crate::clock::span;
@@ -19,7 +18,6 @@ use crate::runtime::host::NodeHost;
 use crate::runtime::lock::lock;
 use crate::testing::NoState;
 use crate::transport::Packet;
-use crate::transport::forward::letter::Letter;
 use crate::{Builder, Handle, RunningNode, StopReason};
 
 /// Rules with a planted bug, and a host that takes the node's steps by them.
@@ -28,8 +26,8 @@ enum Bug {
     None,
     DoubleVote,
     LongLease,
-    /// The node answers an added input with an added message of a term that it does not have.
-    AddedTerm,
+    /// The node answers an inquiry with the news that an entry of no log is committed.
+    FalseCommit,
 }
 
 impl Rules for Bug {
@@ -43,20 +41,15 @@ impl Rules for Bug {
 }
 
 impl NodeHost for Bug {
-    fn step(
-        &self,
-        sound: &Protocol,
-        node: &mut Node,
-        at: Moment,
-        input: AnyInput,
-        out: &mut Effects,
-    ) -> Vec<AddedOutgoing> {
-        let is_wrong = *self == Bug::AddedTerm && matches!(input, AnyInput::Added(_));
-        let mut added =
-            Protocol { rules: *self, params: sound.params }.step_any(node, at, input, out);
-        let envelope = inquiry(node.id(), ALL[1], 99);
-        added.extend(is_wrong.then(|| AddedOutgoing { needs: node.last_write(), envelope }));
-        added
+    fn step(&self, sound: &Protocol, node: &mut Node, at: Moment, input: Input, out: &mut Effects) {
+        let is_asked = input.received().is_some_and(|it| it.message.body == Body::RemovalInquiry);
+        Protocol { rules: *self, params: sound.params }.step(node, at, input, out);
+
+        if *self == Bug::FalseCommit && is_asked {
+            let unknown = EntryId { term: Term(1), index: Index(99) };
+            let message = Message::new(node.current_term(), Body::SnapshotLost(unknown));
+            out.send.push(Outgoing { needs: node.last_write(), to: ALL[1], message });
+        }
     }
 }
 
@@ -178,42 +171,21 @@ async fn a_lease_that_is_too_long_never_reaches_a_reader() {
     }
 }
 
-fn inquiry(from: NodeId, to: NodeId, term: u64) -> AddedEnvelope {
-    AddedEnvelope { from, to, term: Term(term), body: AddedBody::RemovalInquiry }
-}
-
 #[tokio::test]
-async fn an_added_message_reaches_the_protocol_only_from_its_own_sender() {
-    let (network, folder) = (Network::new(1), tempfile::tempdir().expect("a folder"));
-    let (node, _) = start(ALL[0], Bug::None, &network, folder.path());
-    let [mut second, third] = [ALL[1], ALL[2]].map(|id| network.attach(id, 64));
-    for (wire, term) in [(&third, 7), (&second, 8)] {
-        let letter = Letter::Added(inquiry(ALL[1], ALL[0], term));
-        assert!(wire.transport.send_letter(ALL[0], letter.to_bytes()));
-    }
-    let answered = soon(async {
-        loop {
-            let packet = second.packets.recv().await.expect("the network is there");
-            let view = packet.envelope.message.view();
-            if let MessageView::Added(AddedBody::RemovalInquiryReply { asked_in, .. }) = view {
-                break asked_in;
-            }
-        }
-    });
-    assert_eq!(answered.await, Term(8));
-    assert!(node.handle().verify_error().is_none());
-}
+async fn false_news_of_a_commit_stops_the_node_and_does_not_leave() {
+    let network = Network::new(1);
+    let folder = tempfile::tempdir().expect("a folder");
+    let (node, _) = start(ALL[0], Bug::FalseCommit, &network, folder.path());
+    let mut wire = network.attach(ALL[1], 64);
 
-#[tokio::test]
-async fn a_wrong_added_message_stops_the_node_and_does_not_leave() {
-    let (network, folder) = (Network::new(1), tempfile::tempdir().expect("a folder"));
-    let (node, _) = start(ALL[0], Bug::AddedTerm, &network, folder.path());
-    let wire = network.attach(ALL[1], 64);
-    assert!(
-        wire.transport.send_letter(ALL[0], Letter::Added(inquiry(ALL[1], ALL[0], 1)).to_bytes())
-    );
+    let message = Message::new(Term(0), Body::RemovalInquiry);
+    let envelope = Envelope { from: ALL[1], to: ALL[0], message };
+    wire.transport.send(Packet { envelope, records: Vec::new(), state: None });
+
     soon(node.handle().stopped()).await;
     let error = node.handle().verify_error().expect("the step has failed");
-    assert!(error.to_string().contains("AddedTermPersisted") && error.file().is_some(), "{error}");
-    assert!(wire.letters.expect("the network carries letters").try_recv().is_none());
+    assert!(error.to_string().contains("CopyCommitted") && error.file().is_some(), "{error}");
+    while let Some(packet) = wire.packets.try_recv() {
+        assert!(matches!(packet.envelope.message.body, Body::PreVote { .. }), "{packet:?}");
+    }
 }

@@ -44,7 +44,7 @@ impl Packet {
             Body::AppendEntries { prev, entries, .. } => entries.ids(prev.index).eq(found),
             _ => self.records.is_empty(),
         };
-        has_records && self.state.is_some() == matches!(body, Body::InstallSnapshot { .. })
+        has_records && self.state.is_some() == body.snapshot().is_some()
     }
 }
 

@@ -6,7 +6,7 @@ use std::hash::{Hash, Hasher};
 use std::mem::{replace, take};
 use std::sync::Arc;
 
-use quorate_spec::{AnyInput, Effects, Instant, NodeId};
+use quorate_spec::{Effects, Input, Instant, NodeId};
 
 use crate::monitor::Rejection;
 use crate::server::Sent;
@@ -42,7 +42,7 @@ pub(crate) struct Change {
 /// What has caused a change.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Trigger {
-    Input(AnyInput),
+    Input(Input),
     Request,
     Restart,
     /// A peer's snapshot has replaced the lost one.

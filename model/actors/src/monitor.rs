@@ -6,8 +6,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorate_spec::monitor::{BrokenStep, Monitor};
+use quorate_spec::property::ClaimSet;
 use quorate_spec::property::refines::Broken;
-use quorate_spec::property::{AddedClaim, ClaimSet};
 use quorate_spec::{Durable, Protocol, Rules};
 
 use crate::Server;
@@ -19,8 +19,6 @@ pub(crate) struct Rejection {
     pub(crate) claims: ClaimSet,
     /// The proof's first guard that the step breaks, if it breaks one.
     pub(crate) guard: Option<Broken>,
-    /// The first claim about an added input that the step breaks.
-    pub(crate) added: Option<AddedClaim>,
 }
 
 impl Server {
@@ -54,5 +52,5 @@ pub(crate) fn rejection<T>(ask: impl FnOnce() -> Result<T, Box<BrokenStep>>) -> 
     };
 
     let finding = verdict.err()?.finding();
-    Some(Rejection { claims: finding.claims, guard: finding.guard, added: finding.added })
+    Some(Rejection { claims: finding.claims, guard: finding.guard })
 }

@@ -430,7 +430,7 @@ fn a_scenario_has_room_for_notices_of_removal_exactly_if_its_bounds_say_so() {
     }
 }
 
-// ---- The added inputs ----
+// ---- Lost snapshots and durable stores ----
 
 #[test]
 fn the_name_of_a_scenario_changes_no_state() {
@@ -450,7 +450,7 @@ fn the_name_of_a_scenario_changes_no_state() {
 }
 
 #[test]
-fn the_bounds_name_the_added_inputs_of_a_scenario() {
+fn the_bounds_name_the_repairs_of_a_scenario() {
     for (limit, expected) in [
         ("A durable store applies", &["change-store"][..]),
         ("A crash destroys the server's snapshot", &["change-damage", "change-duel-damage"]),

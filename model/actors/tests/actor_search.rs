@@ -233,7 +233,7 @@ fn a_wrong_step_without_harm_still_fails_and_nothing_holds() {
 }
 
 #[test]
-fn the_command_to_look_further_keeps_the_added_inputs() {
+fn the_command_to_look_further_keeps_the_repairs() {
     // Without a crash, a vote that is not written does no harm.
     for (name, arguments) in [
         ("change-copy-01-to-0", "change-copy --no-refines"),

@@ -36,7 +36,7 @@
 //   ServerModel::perform(server, operation)   one server, pure, cached
 //                │
 //                ▼
-//       quorate_spec::Protocol::step_any      the code that production runs
+//       quorate_spec::Protocol::step          the code that production runs
 
 #[doc(hidden)]
 pub mod actors;

@@ -8,7 +8,7 @@ use quorate_model::ledger::{
     self, ActorResults,
     results::{Record, ResultFile},
 };
-use quorate_spec::property::{AddedClaim, Claim};
+use quorate_spec::property::Claim;
 
 use super::catalogue_run::CatalogueRun;
 use super::text::sentences;
@@ -131,9 +131,6 @@ fn explain(arguments: &Arguments) -> Result<u8, Usage> {
         print_actor_model(name, claim);
         let entry = claim.entry();
         say_folded!("{claim}: {} (thesis {})", entry.sentence, entry.thesis);
-        for part in AddedClaim::ALL.iter().filter(|it| it.part_of() == claim) {
-            say_folded!("Its part {part}: {}", part.sentence());
-        }
         say!("");
 
         let rows = if arguments.verbose { ledger::rows } else { ledger::summary };

@@ -50,7 +50,7 @@ use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
-use quorate_spec::property::{AddedClaim, Claim};
+use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::{self as catalogue, Mutation};
 use quorate_testbed::server::narrate::counted;
 use serde::Serialize;
@@ -304,11 +304,9 @@ fn mutation_named(name: &str) -> Result<Mutation, Usage> {
     Mutation::named(name).ok_or_else(|| unknown("mutant", name, &known))
 }
 
-/// An added claim, or a property of the actor model, is checked with the claim that it is part of.
+/// A property of the actor model is checked with the claim that it is part of.
 fn claim_named(name: &str) -> Result<Claim, Usage> {
-    let added = AddedClaim::ALL.iter().find(|it| it.to_string() == name);
-    let claim = catalogue::claim_named(name).or(added.map(|it| it.part_of()));
-    let claim = claim.or_else(|| catalogue::claim_of_actor_property(name));
+    let claim = catalogue::claim_named(name).or_else(|| catalogue::claim_of_actor_property(name));
     claim.ok_or_else(|| unknown("claim", name, &Claim::ALL.map(Claim::name)))
 }
 

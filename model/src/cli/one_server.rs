@@ -151,7 +151,11 @@ impl OneServerQuestion {
 
         let is_whole =
             one_server::first().iter().all(|it| results.iter().any(|r| r.check.name == it.name));
-        let missing = OneServerResult::never_happened(results);
+        let never_given =
+            OneServerResult::never_given(results).into_iter().map(|it| format!("gets {it}"));
+        let never_happened =
+            OneServerResult::never_happened(results).into_iter().map(str::to_owned);
+        let missing = Vec::from_iter(never_given.chain(never_happened));
         if is_whole && self.mutation.is_none() && !missing.is_empty() {
             say_folded!(
                 "There is no one-server check in which the server {}",

@@ -169,7 +169,12 @@ impl Trial {
 /// The function that handles an input.
 fn handler_of(input: &Input) -> SpecFunction {
     let action = match input {
-        Input::Receive(envelope) => return SpecFunction::of_message(envelope.message.body.kind()),
+        Input::Committed { .. } | Input::SendSnapshot { .. } => {
+            return SpecFunction::of_message(quorate_spec::Kind::SnapshotCopy);
+        }
+        Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope) => {
+            return SpecFunction::of_message(envelope.message.body.kind());
+        }
         Input::Tick => "Timeout",
         Input::Persisted(_) => "Report",
         Input::Propose { .. } => "Propose",

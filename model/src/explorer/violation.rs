@@ -8,8 +8,7 @@ use quorate_spec::durable::SnapshotWrite;
 use quorate_spec::monitor::{BrokenStep, Observation, StepFinding};
 use quorate_spec::property::step::commit_bound;
 use quorate_spec::{
-    AddedOutgoing, Body, Effects, Envelope, Input, Instant, Limit, Moment, Node, Outgoing,
-    Protocol, Sound,
+    Body, Effects, Envelope, Input, Instant, Limit, Moment, Node, Outgoing, Protocol, Sound,
 };
 use quorate_testbed::server::narrate::{self, configuration, message};
 
@@ -81,17 +80,12 @@ fn is_plausible(step: &BrokenStep) -> bool {
     };
     let are_short = |sent: &[Outgoing]| sent.iter().all(|it| is_short(&it.message.body));
 
-    let has_short_input = |input: &Input| match input {
-        Input::Receive(envelope) => is_short(&envelope.message.body),
-        _ => true,
-    };
+    let has_short_input =
+        |input: &Input| input.received().is_none_or(|it| is_short(&it.message.body));
 
     let has_short_messages = match step.observed() {
         Observation::Step { input, effects, .. } => {
             has_short_input(input) && are_short(&effects.send)
-        }
-        Observation::AnyStep { input, effects, .. } => {
-            has_short_input(&input.base()) && are_short(&effects.send)
         }
         Observation::Poll { request, .. } => are_short(request.as_slice()),
         _ => return true,
@@ -103,12 +97,11 @@ fn is_plausible(step: &BrokenStep) -> bool {
 struct Outcome {
     node: Node,
     effects: Effects,
-    added: Vec<AddedOutgoing>,
 }
 
 impl Outcome {
     fn without_effects(node: &Node) -> Outcome {
-        Outcome { node: node.clone(), effects: Effects::default(), added: Vec::new() }
+        Outcome { node: node.clone(), effects: Effects::default() }
     }
 }
 
@@ -127,19 +120,9 @@ fn replay(step: &BrokenStep) -> Replay {
 
     match step.observed() {
         Observation::Step { moment, input, after, effects } => {
-            let any_input = input.clone().into();
-            correct.added =
-                protocol.step_any(&mut correct.node, *moment, any_input, &mut correct.effects);
-            let taken =
-                Outcome { node: after.clone(), effects: (**effects).clone(), added: Vec::new() };
+            protocol.step(&mut correct.node, *moment, input.clone(), &mut correct.effects);
+            let taken = Outcome { node: after.clone(), effects: (**effects).clone() };
             Replay { now: moment.now, input: narrate::input(input), taken, correct }
-        }
-        Observation::AnyStep { moment, input, after, effects, added } => {
-            correct.added =
-                protocol.step_any(&mut correct.node, *moment, input.clone(), &mut correct.effects);
-            let taken =
-                Outcome { node: after.clone(), effects: (**effects).clone(), added: added.clone() };
-            Replay { now: moment.now, input: narrate::any_input(input), taken, correct }
         }
         Observation::Poll { now, after, request } => {
             let mut taken = Outcome::without_effects(after);
@@ -189,8 +172,7 @@ fn explain(step: BrokenStep) -> ViolationStory {
 
     let claims = finding.claims.iter().map(|it| [it.name(), it.entry().sentence]);
     let guard = finding.guard.map(|guard| [guard, meaning(guard).unwrap_or_default()]);
-    let added = finding.added.map(|it| [it.to_string(), it.sentence().to_owned()]);
-    let broken = claims.chain(guard).map(|row| row.map(str::to_owned)).chain(added).collect();
+    let broken = claims.chain(guard).map(|row| row.map(str::to_owned)).collect();
     let in_proof = finding.guard.map(lines_of_guard).unwrap_or_default();
     ViolationStory { step, summary, inputs, states, effects, broken, in_proof }
 }
@@ -261,7 +243,7 @@ fn pending_writes(node: &Node) -> String {
     if node.unwritten().is_empty() { "-".to_owned() } else { Vec::from_iter(lines).join("\n") }
 }
 
-fn effects(Outcome { node, effects, added }: &Outcome, now: Instant) -> String {
+fn effects(Outcome { node, effects }: &Outcome, now: Instant) -> String {
     let mut all = Vec::new();
     if let Some(write) = effects.persist.as_ref().map(|persist| &persist.write) {
         if let Some(hard_state) = write.hard_state {
@@ -297,7 +279,6 @@ fn effects(Outcome { node, effects, added }: &Outcome, now: Instant) -> String {
         let envelope = Envelope { from: node.id(), to: sent.to, message: sent.message.clone() };
         all.push(format!("send n{} {}", sent.to, message(&envelope)));
     }
-    all.extend(added.iter().map(|sent| sent.envelope.to_string()));
 
     all.extend(effects.commit.map(|index| format!("apply the entries up to {index}")));
     let served = effects.reads.iter().filter_map(|read| read.outcome.ok());

@@ -21,7 +21,6 @@ The [glossary](docs/reference/glossary.md) defines *old copy*, *evidence* and *t
 - **An old copy catches up and restarts** before it connects to a peer that has evidence. The copy then no longer looks old. A leader that is removing the copy does not tell it, and still sends it entries.
 - **A virtual machine goes back together with its memory.** Its process has not restarted, so peers accept it. It can then help to elect a leader that lacks acknowledged writes.
 - **A peer crashes before it has saved its evidence.** A crash loses up to two seconds of evidence, including the peer's record of its own commits.
-- **An old copy runs an older release.** Release 4 reports only its term and the length of its log, which hides a lost vote or a replaced entry. Release 3 reports nothing.
 - **A peer reaches a twin, but not the original.** To that peer, the node seems to have moved. If the original moves at that moment, the peers refuse the original. So does a new member that meets the twin first.
 - **A leader has committed other entries than this node, and sends a snapshot.** The node misses the conflict if the snapshot arrives before the leader's report of its commits.
   It also misses a conflict that is more than 32 terms old.

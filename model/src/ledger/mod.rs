@@ -28,7 +28,7 @@ use quorate_checker::links::pattern::{COMBINATIONS, PATTERNS};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::{Declared, Slice};
 use quorate_checker::state_space::stakes::is_at_stake;
-use quorate_spec::property::{AddedClaim, Claim};
+use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::counted;
 
@@ -49,7 +49,6 @@ pub fn page(record: &Record) -> String {
         text::ALL_CLAIMS,
         &deep_slices(&record.deep),
         &claims_by_topic(&record.results),
-        &added_claims(),
         text::ASSUMPTIONS,
         &reductions::section(),
         text::NOT_CLAIMED,
@@ -65,6 +64,7 @@ fn claims_by_topic(results: &ResultFile) -> String {
     let table = |(topic, heading)| {
         let opening = match topic {
             Topic::Progress => format!("{}…\n\n", text::PROGRESS),
+            Topic::Repairs => text::REPAIRS.to_owned(),
             _ => String::new(),
         };
         format!("\n### {heading}\n\n{opening}{}{}", text::TABLE_HEAD, claim_rows(topic, results))
@@ -99,11 +99,7 @@ fn sentence_cell(claim: Claim) -> String {
         return "A [main claim](#the-main-claims).".to_owned();
     }
 
-    let sentence = match claim {
-        Claim::PublishedInTime => text::PUBLISHED_IN_TIME,
-        _ => claim.entry().sentence,
-    };
-
+    let sentence = claim.entry().sentence;
     match sentence.strip_prefix(text::PROGRESS).filter(|_| Topic::of(claim) == Topic::Progress) {
         Some(rest) => format!("…{}", rest.trim_start()),
         None => sentence.to_owned(),
@@ -115,6 +111,9 @@ fn result_cell(claim: Claim, results: &ResultFile) -> String {
     if claim == Claim::StableLeader {
         return format!("{} patterns of cut links", stable_patterns());
     }
+    if Topic::of(claim) == Topic::Repairs {
+        return counted(repair_checks(), "one-server check");
+    }
 
     let (holds, fails) = slices_of(claim, results);
     match fails.len() {
@@ -123,16 +122,9 @@ fn result_cell(claim: Claim, results: &ResultFile) -> String {
     }
 }
 
-fn added_claims() -> String {
-    let mut text = text::ADDED_CLAIMS.to_owned();
-    for claim in AddedClaim::ALL {
-        let sentence = match claim {
-            AddedClaim::KnownCommitInTerm => text::KNOWN_COMMIT_IN_TERM,
-            _ => claim.sentence(),
-        };
-        let _ = writeln!(text, "| {claim} | {sentence} | {} |", claim.part_of());
-    }
-    text
+/// How many one-server checks have lost snapshots and known commits.
+fn repair_checks() -> usize {
+    quorate_checker::one_server::first().iter().filter(|check| check.has_repairs()).count()
 }
 
 /// How many of the deep slices were checked with the present specification.
@@ -163,6 +155,9 @@ fn deep_slices(record: &ResultFile) -> String {
 pub(crate) fn result(claim: Claim, results: &ResultFile) -> String {
     if claim == Claim::StableLeader {
         return format!("holds under {} patterns of cut links", stable_patterns());
+    }
+    if Topic::of(claim) == Topic::Repairs {
+        return format!("holds in {}", result_cell(claim, results));
     }
 
     let (holds, fails) = slices_of(claim, results);

@@ -26,13 +26,6 @@ pub(super) const TABLE_HEAD: &str = "\
 /// How each claim about progress begins.
 pub(super) const PROGRESS: &str = "From every reachable state, some fault-free run";
 
-// These two replace the specification's sentences on the page. Recorded results depend on the hash of
-// the specification, and JSON reports quote its sentences.
-pub(super) const PUBLISHED_IN_TIME: &str = "If a step changes the term, leader, commit index or lease, \
-    readers see that before any message or acknowledgement leaves. Other steps publish nothing.";
-pub(super) const KNOWN_COMMIT_IN_TERM: &str =
-    "A server accepts that an entry is committed only if its own term is at least the sender's.";
-
 /// What the checks do not show. `docs/audit/the-checker.md` links to this heading.
 pub(crate) const NOT_CLAIMED: &str = "
 ## What is not claimed
@@ -107,13 +100,6 @@ The checks assume what [the proof assumes](spec/proof/README.md#what-you-have-to
   may add up without limit (`model/checker/src/server/clocks.rs`). For example, `lease-drift-e3-d1-global` has drift, E = 3, N = 1 and the single clock.
 ";
 
-/// The head of the table of added claims.
-pub(super) const ADDED_CLAIMS: &str = "
-### Added claims
-
-The [added inputs](spec/src/added.rs) of the protocol concern lost snapshots and durable state machines. The one-server checks deliver them, and so do [four families of the actor model](model/actors/README.md#the-added-inputs). No slice, default scenario or walk does.
-Each [added claim](spec/src/property/added.rs) about these inputs is judged in every step. If it fails, so does the claim in the last column.
-
-| added claim | what it says | part of |
-|---|---|---|
-";
+/// What stands above the claims about lost snapshots.
+pub(super) const REPAIRS: &str = "The one-server checks have these inputs, and so do \
+    [four families of the actor model](model/actors/README.md#lost-snapshots-and-durable-stores). No slice, default scenario or walk has them.\n\n";

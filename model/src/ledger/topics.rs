@@ -11,18 +11,20 @@ pub(super) enum Topic {
     Reads,
     Log,
     Disks,
+    Repairs,
     Progress,
     Proof,
 }
 
 /// The topics in the order of the page, with their headings.
-pub(super) const TOPICS: [(Topic, &str); 8] = [
+pub(super) const TOPICS: [(Topic, &str); 9] = [
     (Topic::Elections, "Elections and terms"),
     (Topic::Members, "Quorums and membership changes"),
     (Topic::Reads, "Leases and reads"),
     (Topic::PreVote, "Pre-vote and stable leaders"),
     (Topic::Log, "Logs and commits"),
     (Topic::Disks, "Disks, restarts and snapshots"),
+    (Topic::Repairs, "Lost snapshots and known commits"),
     (Topic::Progress, "Progress"),
     (Topic::Proof, "The code follows the proof"),
 ];
@@ -75,6 +77,11 @@ impl Topic {
             | Claim::RestartRecovers
             | Claim::SnapshotCommitted
             | Claim::SnapshotMonotonic => Topic::Disks,
+            Claim::AddedTermPersisted
+            | Claim::KnownCommitSilent
+            | Claim::KnownCommitInTerm
+            | Claim::LostSnapshotSilent
+            | Claim::CopyCommitted => Topic::Repairs,
             Claim::ElectionProgress
             | Claim::NoDeadlock
             | Claim::CommitProgress

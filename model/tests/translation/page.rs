@@ -172,7 +172,7 @@ impl<'m> Page<'m> {
         if round(after).is_some() && round(after) != round(before) {
             self.begin_round(after)?;
         }
-        for sent in effects.send.iter().filter(|sent| !sent.message.body.is_inquiry()) {
+        for sent in effects.send.iter() {
             if let Body::PreVoteReply { asked_in, round, granted: true } = sent.message.body {
                 let name = [sent.to.0, asked_in.0, round.0].map(|it| it as Thing);
                 self.in_round("pre_vote", name, ("n", after.id().0 as Thing))?;

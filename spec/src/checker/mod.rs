@@ -1,7 +1,6 @@
 //! Changes nodes in ways that only the checker needs: it shifts their clocks, renames them, and lets
 //! them forget. Production builds leave this folder out.
 
-mod added;
 pub(crate) mod renumber;
 pub(crate) mod symmetry;
 mod timers;
@@ -131,9 +130,7 @@ impl Message {
     /// Shifts the message's times after [`Node::rebase`] has shifted a clock.
     /// Call it on requests when the sender's clock moved, and on replies when the receiver's did.
     pub fn rebase(&mut self, now: Instant, to: Instant) {
-        if !self.body.is_inquiry()
-            && let Body::PreVote { round, .. } | Body::PreVoteReply { round, .. } = &mut self.body
-        {
+        if let Body::PreVote { round, .. } | Body::PreVoteReply { round, .. } = &mut self.body {
             *round = shift(*round, now, to);
         }
         self.stamp.sent = self.stamp.sent.map(|sent| shift(sent, now, to));

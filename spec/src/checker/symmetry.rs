@@ -103,7 +103,9 @@ impl Rename for Message {
     fn rename(&mut self, to: &dyn Fn(NodeId) -> NodeId) {
         match &mut self.body {
             Body::AppendEntries { entries, .. } => entries.rename(to),
-            Body::InstallSnapshot { snapshot } => snapshot.rename(to),
+            Body::InstallSnapshot { snapshot } | Body::SnapshotCopy(snapshot) => {
+                snapshot.rename(to)
+            }
             Body::PreVote { .. }
             | Body::PreVoteReply { .. }
             | Body::RequestVote { .. }
@@ -111,7 +113,10 @@ impl Rename for Message {
             | Body::AppendEntriesReply(_)
             | Body::TimeoutNow
             | Body::ReadIndex { .. }
-            | Body::ReadIndexReply { .. } => {}
+            | Body::ReadIndexReply { .. }
+            | Body::RemovalInquiry
+            | Body::RemovalInquiryReply { .. }
+            | Body::SnapshotLost(_) => {}
         }
     }
 }

@@ -3,17 +3,15 @@
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 
 use super::Monitor;
-use crate::added::{AddedOutgoing, AnyInput};
 use crate::durable::Durable;
 use crate::effects::{Effects, Input, Outgoing};
 use crate::node::Node;
 use crate::params::Params;
 use crate::property::refines::Broken;
-use crate::property::{AddedClaim, Claim, ClaimSet};
+use crate::property::{Claim, ClaimSet};
 use crate::types::{Instant, Moment};
 
 /// A step that breaks a claim, with everything that is needed to check it again.
@@ -56,19 +54,6 @@ pub enum Observation {
         /// The request. It was not sent.
         request: Option<Outgoing>,
     },
-    /// It took a step with an added input, or with added messages.
-    AnyStep {
-        /// The time on its clock, and the random number.
-        moment: Moment,
-        /// The input.
-        input: AnyInput,
-        /// The server afterwards.
-        after: Node,
-        /// The effects. None of them was performed.
-        effects: Box<Effects>,
-        /// The added messages. None of them was sent.
-        added: Vec<AddedOutgoing>,
-    },
 }
 
 /// What a check has found.
@@ -79,8 +64,6 @@ pub struct StepFinding {
     pub claims: ClaimSet,
     /// The first guard of the proof that does not hold, if Refines is among the claims.
     pub guard: Option<Broken>,
-    /// The first added claim that is broken. `claims` has the claim that it is part of.
-    pub added: Option<AddedClaim>,
 }
 
 impl BrokenStep {
@@ -99,10 +82,7 @@ impl BrokenStep {
         match &self.observed {
             Observation::Start { now } => self.monitor.check_start(*now),
             Observation::Step { moment, input, after, effects } => {
-                self.monitor.check_step(moment.now, &input.clone().into(), after, effects, &[])
-            }
-            Observation::AnyStep { moment, input, after, effects, added } => {
-                self.monitor.check_step(moment.now, input, after, effects, added)
+                self.monitor.check_step(moment.now, input, after, effects)
             }
             Observation::Poll { now, after, request } => {
                 self.monitor.check_poll(*now, after, request.as_ref())
@@ -135,7 +115,6 @@ impl BrokenStep {
     }
 
     /// The last inputs before the step, oldest first, each with the time on the server's clock.
-    /// Added inputs are not among them.
     pub fn recent(&self) -> impl Iterator<Item = &(Instant, Input)> {
         self.monitor.recent.iter()
     }
@@ -153,12 +132,12 @@ impl core::error::Error for BrokenStep {}
 impl StepFinding {
     pub(super) const NONE: StepFinding = StepFinding::of(ClaimSet::NONE);
 
-    pub(super) const fn of(claims: ClaimSet) -> StepFinding {
-        StepFinding { claims, guard: None, added: None }
+    pub(crate) const fn of(claims: ClaimSet) -> StepFinding {
+        StepFinding { claims, guard: None }
     }
 
     /// Adds the verdict of a check against the abstract machine.
-    pub(super) fn refine(&mut self, verdict: Result<(), Broken>) {
+    pub(crate) fn refine(&mut self, verdict: Result<(), Broken>) {
         self.claims.require(Claim::Refines, verdict.is_ok());
         self.guard = self.guard.or(verdict.err());
     }
@@ -174,7 +153,6 @@ impl fmt::Display for StepFinding {
             f.write_str(" no claim")?;
         }
 
-        self.added.map_or(Ok(()), |claim| write!(f, ", {claim}"))?;
         self.guard.map_or(Ok(()), |guard| write!(f, " (guard `{guard}`)"))
     }
 }

@@ -2,11 +2,33 @@
 
 use core::fmt;
 
-/// A property that the project claims of every reachable state or every step. `CLAIMS.md` lists
-/// them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Claim {
+/// Declares the claims, their order and their names from one list.
+macro_rules! claims {
+    ($($(#[$doc:meta])+ $claim:ident,)+) => {
+        /// A property that the project claims of every reachable state or every step. `CLAIMS.md` lists
+        /// them.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+        #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+        pub enum Claim {
+            $($(#[$doc])+ $claim,)+
+        }
+
+        impl Claim {
+            /// All claims, in the order of their declaration.
+            pub const ALL: [Claim; [$(Claim::$claim),+].len()] = [$(Claim::$claim),+];
+
+            /// The claim's name, as `CLAIMS.md` and the command line write it.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Claim::$claim => stringify!($claim),)+
+                }
+            }
+        }
+    };
+}
+
+claims! {
     /// At most one server ever becomes leader of a term.
     ElectionSafety,
     /// A server votes for at most one candidate per term, even across a crash.
@@ -121,126 +143,20 @@ pub enum Claim {
     /// Every step of a server is a sequence of steps of the abstract machine that `spec/proof` proves
     /// safe without bounds.
     Refines,
+    /// A message about a lost snapshot carries its sender's term, and waits until that term is durable.
+    AddedTermPersisted,
+    /// The news that an entry is committed changes nothing in a follower but the commit index.
+    KnownCommitSilent,
+    /// A server takes the news of a commit only in the term of its source, or in a later one.
+    KnownCommitInTerm,
+    /// A server without its snapshot acknowledges nothing, and no message makes it campaign.
+    LostSnapshotSilent,
+    /// A copy of a snapshot ends with an entry that its sender has committed.
+    CopyCommitted,
 }
 
-impl Claim {
-    /// All claims, in the order of `CLAIMS.md`.
-    pub const ALL: [Claim; 53] = [
-        Claim::ElectionSafety,
-        Claim::VoteOncePerTerm,
-        Claim::VoteDurability,
-        Claim::MessageTermPersisted,
-        Claim::TermMonotonic,
-        Claim::VoteStable,
-        Claim::VoteSound,
-        Claim::RestartIsFollower,
-        Claim::StateTransitions,
-        Claim::PreVoteSound,
-        Claim::PreVoteSilent,
-        Claim::LeaderIsVoter,
-        Claim::PromiseKept,
-        Claim::EntryIdentity,
-        Claim::LeaderAppendOnly,
-        Claim::LogMatching,
-        Claim::LeaderCompleteness,
-        Claim::StateMachineSafety,
-        Claim::CommittedPrefixStable,
-        Claim::CommitBound,
-        Claim::CommitMonotonic,
-        Claim::CommitRule,
-        Claim::TruncateOnlyOnConflict,
-        Claim::MatchIndexSound,
-        Claim::MatchIndexMonotonic,
-        Claim::CheckQuorumSoundness,
-        Claim::AckDurability,
-        Claim::CommittedIsDurable,
-        Claim::QuorumLog,
-        Claim::SnapshotCommitted,
-        Claim::SnapshotMonotonic,
-        Claim::LogContiguous,
-        Claim::RestartRecovers,
-        Claim::DurableIndexSound,
-        Claim::JointQuorum,
-        Claim::OneConfigInFlight,
-        Claim::ConfigFollowsLog,
-        Claim::QuorumIntersection,
-        Claim::NonDisruption,
-        Claim::StableLeader,
-        Claim::ElectionProgress,
-        Claim::NoDeadlock,
-        Claim::CommitProgress,
-        Claim::ReplicationProgress,
-        Claim::ReconfigCompletes,
-        Claim::SnapshotProgress,
-        Claim::LinearizableRead,
-        Claim::LeaseExclusive,
-        Claim::PublishedInTime,
-        Claim::ConfirmationSound,
-        Claim::ReadProgress,
-        Claim::TransferProgress,
-        Claim::Refines,
-    ];
-
-    /// The claim's name, as `CLAIMS.md` and the command line write it.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Claim::ElectionSafety => "ElectionSafety",
-            Claim::VoteOncePerTerm => "VoteOncePerTerm",
-            Claim::VoteDurability => "VoteDurability",
-            Claim::MessageTermPersisted => "MessageTermPersisted",
-            Claim::TermMonotonic => "TermMonotonic",
-            Claim::VoteStable => "VoteStable",
-            Claim::VoteSound => "VoteSound",
-            Claim::RestartIsFollower => "RestartIsFollower",
-            Claim::StateTransitions => "StateTransitions",
-            Claim::PreVoteSound => "PreVoteSound",
-            Claim::PreVoteSilent => "PreVoteSilent",
-            Claim::LeaderIsVoter => "LeaderIsVoter",
-            Claim::PromiseKept => "PromiseKept",
-            Claim::EntryIdentity => "EntryIdentity",
-            Claim::LeaderAppendOnly => "LeaderAppendOnly",
-            Claim::LogMatching => "LogMatching",
-            Claim::LeaderCompleteness => "LeaderCompleteness",
-            Claim::StateMachineSafety => "StateMachineSafety",
-            Claim::CommittedPrefixStable => "CommittedPrefixStable",
-            Claim::CommitBound => "CommitBound",
-            Claim::CommitMonotonic => "CommitMonotonic",
-            Claim::CommitRule => "CommitRule",
-            Claim::TruncateOnlyOnConflict => "TruncateOnlyOnConflict",
-            Claim::MatchIndexSound => "MatchIndexSound",
-            Claim::MatchIndexMonotonic => "MatchIndexMonotonic",
-            Claim::CheckQuorumSoundness => "CheckQuorumSoundness",
-            Claim::AckDurability => "AckDurability",
-            Claim::CommittedIsDurable => "CommittedIsDurable",
-            Claim::QuorumLog => "QuorumLog",
-            Claim::SnapshotCommitted => "SnapshotCommitted",
-            Claim::SnapshotMonotonic => "SnapshotMonotonic",
-            Claim::LogContiguous => "LogContiguous",
-            Claim::RestartRecovers => "RestartRecovers",
-            Claim::DurableIndexSound => "DurableIndexSound",
-            Claim::JointQuorum => "JointQuorum",
-            Claim::OneConfigInFlight => "OneConfigInFlight",
-            Claim::ConfigFollowsLog => "ConfigFollowsLog",
-            Claim::QuorumIntersection => "QuorumIntersection",
-            Claim::NonDisruption => "NonDisruption",
-            Claim::StableLeader => "StableLeader",
-            Claim::ElectionProgress => "ElectionProgress",
-            Claim::NoDeadlock => "NoDeadlock",
-            Claim::CommitProgress => "CommitProgress",
-            Claim::ReplicationProgress => "ReplicationProgress",
-            Claim::ReconfigCompletes => "ReconfigCompletes",
-            Claim::SnapshotProgress => "SnapshotProgress",
-            Claim::LinearizableRead => "LinearizableRead",
-            Claim::LeaseExclusive => "LeaseExclusive",
-            Claim::PublishedInTime => "PublishedInTime",
-            Claim::ConfirmationSound => "ConfirmationSound",
-            Claim::ReadProgress => "ReadProgress",
-            Claim::TransferProgress => "TransferProgress",
-            Claim::Refines => "Refines",
-        }
-    }
-}
+// A `ClaimSet` has one bit for each claim.
+const _: () = assert!(Claim::ALL.len() <= u64::BITS as usize);
 
 impl fmt::Display for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -305,7 +221,7 @@ impl ClaimSet {
         ClaimSet(self.0 & other.0)
     }
 
-    /// The claims in the set, in the order of `CLAIMS.md`.
+    /// The claims in the set, in the order of [`Claim::ALL`].
     pub fn iter(self) -> impl Iterator<Item = Claim> {
         Claim::ALL.into_iter().filter(move |claim| self.contains(*claim))
     }

@@ -3,11 +3,8 @@
 
 mod guards;
 
-use core::fmt;
-
 pub use guards::guard_sentence;
 
-use crate::property::added::AddedClaim;
 use crate::property::claim::Claim;
 
 /// A row of the table.
@@ -68,6 +65,8 @@ pub enum Need {
     SettledLeader,
     /// A search for cycles: the violation is an endless run, not a state.
     Cycles,
+    /// Lost snapshots, their copies, and durable stores. The one-server checks and the actor model have them.
+    Repairs,
 }
 
 /// The table, by the file that decides the claims. Each row has the claim in one sentence, the
@@ -302,7 +301,7 @@ claims! {
             "§6.4.1", "lease_exclusive", needs [Leases],
             constrains ["protocol", "read_view", "transition/transfer", "params"],
             "The clocks keep the declared bound, and they count the time in which a machine is suspended.";
-        PublishedInTime: "A step publishes what readers rely on exactly if that changes, and before any of its messages or acknowledgements leaves.",
+        PublishedInTime: "If a step changes the term, leader, commit index or lease, readers see that before any message or acknowledgement leaves. Other steps publish nothing.",
             "§6.4", "published_in_time", needs [], constrains ["protocol", "read_view"],
             "Building a request changes nothing that is published. The driver performs effects in the order of their fields.";
         ConfirmationSound: "Only a server's own reply to a request of the leader's term confirms a read or gives a promise.",
@@ -310,34 +309,21 @@ claims! {
             constrains ["transition/read", "transition/replication", "read_view"],
             "The reply counts for no later round, and for no later instant, than its request carried. With a node's settings, a lease is also compared with the replies of both majorities.";
     }
-}
-
-impl AddedClaim {
-    /// The claim in one sentence.
-    #[must_use]
-    pub const fn sentence(self) -> &'static str {
-        match self {
-            AddedClaim::AddedTermPersisted => {
-                "An added message carries its sender's term, and waits until that term is durable."
-            }
-            AddedClaim::KnownCommitSilent => {
-                "The news that an entry is committed changes nothing in a follower but the commit index."
-            }
-            AddedClaim::KnownCommitInTerm => {
-                "A server takes the news of a commit only in the term of its source, or in a later one."
-            }
-            AddedClaim::LostSnapshotSilent => {
-                "A server without its snapshot acknowledges nothing, and no message makes it campaign."
-            }
-            AddedClaim::CopyCommitted => {
-                "A copy of a snapshot ends with an entry that its sender has committed, and has the configuration of that entry."
-            }
-        }
-    }
-}
-
-impl fmt::Display for AddedClaim {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&alloc::format!("{self:?}"))
+    "spec/src/property/lost_snapshot.rs" => {
+        AddedTermPersisted: "A message about a lost snapshot carries its sender's term, and waits until that term is durable.",
+            "§3.8", "added_term_persisted", needs [Repairs],
+            constrains ["protocol", "transition/lost_snapshot"];
+        KnownCommitSilent: "The news that an entry is committed changes nothing in a follower but the commit index.",
+            "§3.8", "known_commit_silent", needs [Repairs],
+            constrains ["transition/lost_snapshot"];
+        KnownCommitInTerm: "A server accepts that an entry is committed only if its own term is at least the sender's.",
+            "§3.6.3", "known_commit_in_term", needs [Repairs],
+            constrains ["transition/lost_snapshot", "transition/term"];
+        LostSnapshotSilent: "A server without its snapshot acknowledges nothing, and no message makes it campaign.",
+            "§5.1", "lost_snapshot_silent", needs [Repairs],
+            constrains ["protocol", "transition/lost_snapshot"];
+        CopyCommitted: "A copy of a snapshot ends with an entry that its sender has committed, and has the configuration of that entry.",
+            "§5.1", "copy_committed", needs [Repairs],
+            constrains ["transition/lost_snapshot"];
     }
 }

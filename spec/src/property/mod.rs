@@ -11,15 +11,16 @@
 //!   committed.
 //! * [`cluster`]: holds between the servers in one state.
 //!
-//! A new claim is an [`AddedClaim`]. `CONTRIBUTING.md` has the steps.
+//! [`TakenStep::judge`] asks all claims about one step.
 
-mod added;
 pub mod claim;
 pub mod cluster;
 #[allow(clippy::too_many_lines, reason = "a table: an entry for each claim")]
 pub mod entry;
 pub mod history;
+mod judgement;
 mod logs;
+mod lost_snapshot;
 pub mod membership;
 pub mod reads;
 pub mod refines;
@@ -27,5 +28,5 @@ pub mod release;
 pub mod restart;
 pub mod step;
 
-pub use added::{AddedClaim, TakenStep};
 pub use claim::{Claim, ClaimSet};
+pub use judgement::TakenStep;

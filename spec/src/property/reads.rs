@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::property::history::History;
 use crate::read_view::ReadView;
 use crate::role::PendingRead;
-use crate::types::{Index, NodeId, Term, Token};
+use crate::types::{Index, Instant, NodeId, Term, Token};
 
 /// A lease read is served at an index that covers every entry committed so far. So it misses no
 /// entry that a client can know of (§6.4.1).
@@ -31,6 +31,16 @@ pub fn published_in_time(before: ReadView, after: ReadView, effects: &Effects) -
     effects.publish == fresh && effects.commit.is_none_or(|commit| commit <= after.commit_index)
 }
 
+/// The view of this node with this lease. [`may_serve`](super::refines::may_serve) checks the lease.
+pub(crate) fn view_of(node: &Node, lease_until: Option<Instant>) -> ReadView {
+    ReadView {
+        term: node.current_term(),
+        leader: node.leader(),
+        commit_index: node.commit_index(),
+        lease_until,
+    }
+}
+
 /// A leader considers a round of reads or a promise confirmed by a peer only after that peer's
 /// answer to a request of the leader's current term. The answer confirms no more than its stamp
 /// says (§6.4, rules R3, L1, L2). A new leader starts with nothing confirmed.
@@ -48,7 +58,7 @@ pub fn confirmation_sound(before: &Node, input: &Input, after: &Node) -> bool {
 
 /// The stamp of this input, if it is an answer of `from` to a request of the leader's current term.
 fn borne(input: &Input, leader: &Node, from: NodeId) -> Option<Stamp> {
-    let Input::Receive(Envelope { from: sender, message, .. }) = input else { return None };
+    let Some(Envelope { from: sender, message, .. }) = input.received() else { return None };
     let answers = matches!(
         message.body,
         Body::AppendEntriesReply(AppendOutcome::Accepted { .. } | AppendOutcome::Conflict { .. })

@@ -47,7 +47,11 @@ pub fn vote_in(envelope: &Envelope) -> Option<SentVote> {
         | Body::InstallSnapshot { .. }
         | Body::TimeoutNow
         | Body::ReadIndex { .. }
-        | Body::ReadIndexReply { .. } => None,
+        | Body::ReadIndexReply { .. }
+        | Body::RemovalInquiry
+        | Body::RemovalInquiryReply { .. }
+        | Body::SnapshotCopy(_)
+        | Body::SnapshotLost(_) => None,
     }
 }
 

@@ -130,7 +130,7 @@ pub fn vote_sound(before: &Node, input: &Input, after: &Node) -> bool {
     };
 
     // The server has a new vote for another server. Only a RequestVote justifies that.
-    let Input::Receive(envelope) = input else { return false };
+    let Some(envelope) = input.received() else { return false };
     let Body::RequestVote { last, .. } = envelope.message.body else { return false };
 
     let (theirs, ours) = (last, before.log().last());
@@ -290,7 +290,7 @@ pub fn leader_is_heard(
 
 /// Whether this input is an answer of `from` to the leader of the current term.
 fn answers(input: &Input, leader: &Node, from: NodeId) -> bool {
-    let Input::Receive(envelope) = input else { return false };
+    let Some(envelope) = input.received() else { return false };
     let answer = matches!(envelope.message.body, Body::AppendEntriesReply(_));
     answer && envelope.from == from && envelope.message.term == leader.current_term()
 }
@@ -298,21 +298,10 @@ fn answers(input: &Input, leader: &Node, from: NodeId) -> bool {
 /// Whether the candidate has the vote of `from`, or receives it with this input.
 pub(super) fn voted(candidate: &Node, input: &Input, from: NodeId) -> bool {
     let Role::Candidate(campaign) = candidate.role() else { return false };
-    let arrives = match input {
-        Input::Receive(Envelope { from: sender, message, .. }) => {
-            let grant = message.body == Body::RequestVoteReply { granted: true };
-            grant && *sender == from && message.term == candidate.current_term()
-        }
-        Input::Tick
-        | Input::Persisted(_)
-        | Input::Propose { .. }
-        | Input::ChangeMembers(_)
-        | Input::SnapshotTaken { .. }
-        | Input::SnapshotFailed { .. }
-        | Input::Campaign
-        | Input::TransferLeadership(_)
-        | Input::Read(_) => false,
-    };
+    let arrives = input.received().is_some_and(|Envelope { from: sender, message, .. }| {
+        let grant = message.body == Body::RequestVoteReply { granted: true };
+        grant && *sender == from && message.term == candidate.current_term()
+    });
 
     campaign.granted.contains(&from) || arrives
 }
@@ -373,7 +362,7 @@ pub fn pre_vote_sound(params: &Params, before: &Node, input: &Input, after: &Nod
     }
 
     // A new candidate needs a quorum of grants, or a TimeoutNow.
-    let told = matches!(input, Input::Receive(Envelope { message, .. })
+    let told = matches!(input.received(), Some(Envelope { message, .. })
         if message.body == Body::TimeoutNow && message.term == before.current_term());
     let raised =
         matches!(after.role(), Role::Candidate(_)) && after.current_term() > before.current_term();
@@ -381,12 +370,12 @@ pub fn pre_vote_sound(params: &Params, before: &Node, input: &Input, after: &Nod
     !raised || told || before.log().configuration().is_quorum(has)
 }
 
-/// A pre-vote changes nothing at the server that receives it: no term, vote, timer or promise
-/// (§9.6).
+/// A pre-vote or an inquiry changes nothing at the server that receives it: no term, vote, timer or
+/// promise (§9.6).
 #[must_use]
 pub fn pre_vote_silent(before: &Node, input: &Input, after: &Node) -> bool {
-    let Input::Receive(envelope) = input else { return true };
-    !matches!(envelope.message.body, Body::PreVote { .. }) || before == after
+    let Some(envelope) = input.received() else { return true };
+    !matches!(envelope.message.body, Body::PreVote { .. } | Body::RemovalInquiry) || before == after
 }
 
 fn pre_vote_round(node: &Node) -> Option<&Campaign> {
@@ -398,7 +387,7 @@ fn pre_vote_round(node: &Node) -> Option<&Campaign> {
 
 /// Whether this input is a grant of `from` in this round.
 fn grants(before: &Node, campaign: &Campaign, input: &Input, from: NodeId) -> bool {
-    let Input::Receive(envelope) = input else { return false };
+    let Some(envelope) = input.received() else { return false };
     let Body::PreVoteReply { asked_in, round, granted } = envelope.message.body else {
         return false;
     };

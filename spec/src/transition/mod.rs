@@ -10,16 +10,16 @@
 //! | `replication` | proposes, counts acknowledgements and commits as a leader | §3.5, §3.6.2 |
 //! | `membership` | changes the members, from the request to `C_new` | §4.1 to §4.3 |
 //! | `snapshot` | takes, reports and installs snapshots | §5.1, §5.3 |
+//! | `lost_snapshot` | repairs a lost snapshot, and learns of commits without a leader | |
 //! | `read` | answers linearizable reads after a round of messages | §6.4 |
 //! | `transfer` | hands leadership over to another server | §3.10 |
 //! | `durability` | handles the report that a write is durable | §3.8 |
 //! | `transmit` | builds the requests that a server repeats | §3.4, §3.5, §5.3, §9.6 |
-//! | `added` | handles the inputs and messages that `Input` and `Body` lack | |
 
-mod added;
 mod append_entries;
 mod durability;
 mod election;
+mod lost_snapshot;
 mod membership;
 mod pre_vote;
 mod read;

@@ -1,6 +1,6 @@
 //! Plays random scripts on one server.
 
-use quorate_spec::{AddedOutgoing, Effects, Outgoing};
+use quorate_spec::{Effects, Outgoing};
 
 use super::Server;
 use super::script::Move;
@@ -10,7 +10,6 @@ use super::script::Move;
 pub(crate) struct Outcome {
     pub(crate) effects: Effects,
     pub(crate) request: Option<Outgoing>,
-    pub(crate) added: Vec<AddedOutgoing>,
 }
 
 impl Outcome {
@@ -31,9 +30,5 @@ pub(crate) fn play(server: &mut Server, (chosen, draw): (Move, u64)) -> Outcome 
             Outcome { request: server.poll_up_to(peer.0, limit), ..Outcome::default() }
         }
         Move::Input(input) => Outcome { effects: server.step(input), ..Outcome::default() },
-        Move::Added(input) => {
-            let (effects, added) = server.step_added(input);
-            Outcome { effects, added, request: None }
-        }
     }
 }

@@ -3,9 +3,9 @@
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::role::Pace;
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, AppendOutcome, Body, Configuration, Duration, Entries,
-    EntryId, Envelope, Index, Input, Instant, Kind, Limit, Message, Node, NodeId, Params, RoleName,
-    Snapshot, Stamp, Target, Term, Token, WriteId,
+    AppendOutcome, Body, Configuration, Duration, Entries, EntryId, Envelope, Index, Input,
+    Instant, Kind, Limit, Message, Node, NodeId, Params, RoleName, Snapshot, Stamp, Target, Term,
+    Token, WriteId,
 };
 
 use super::dice::Dice;
@@ -115,18 +115,16 @@ pub(crate) enum Move {
     Wait(u64),
     Poll(NodeId, Limit),
     Input(Input),
-    Added(AddedInput),
 }
 
 impl Move {
-    /// The message that this move delivers, unless that is an added message.
+    /// The message that this move delivers.
     pub(crate) fn message_mut(&mut self) -> Option<&mut Message> {
         match self {
-            Move::Input(Input::Receive(envelope))
-            | Move::Added(AddedInput::ReceiveWithoutSnapshot(envelope)) => {
+            Move::Input(Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope)) => {
                 Some(&mut envelope.message)
             }
-            Move::Wait(_) | Move::Poll(..) | Move::Input(_) | Move::Added(_) => None,
+            Move::Wait(_) | Move::Poll(..) | Move::Input(_) => None,
         }
     }
 }
@@ -161,14 +159,14 @@ impl Turn {
         (chosen, draw)
     }
 
-    /// One of six moves is an added input. With `is_helped`, two of three others are [helpful](helpful_move).
+    /// One of six moves is [rare](some_rare_input). With `is_helped`, two of three others are [helpful](helpful_move).
     pub(crate) fn resolve_any(&self, is_helped: bool, server: &Server) -> (Move, u64) {
         // `resolve` begins with the same dice, so its first choice must not follow from these.
         let mut dice = Dice(self.0.clone().next());
         let draw = dice.next();
 
         if dice.one_in(6) {
-            return (Move::Added(some_added_input(&mut dice, &server.node)), draw);
+            return (Move::Input(some_rare_input(&mut dice, &server.node)), draw);
         }
         if !is_helped || dice.one_in(3) {
             return self.resolve(&server.node);
@@ -208,29 +206,28 @@ fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
     }
 }
 
-/// One of the four added inputs, for a server in this state.
-pub(crate) fn some_added_input(dice: &mut Dice, node: &Node) -> AddedInput {
+/// An inquiry, or an input about a lost snapshot or a known commit, for a server in this state.
+pub(crate) fn some_rare_input(dice: &mut Dice, node: &Node) -> Input {
     let entry = some_entry(dice, node);
     let term = some_term(dice, node);
     // This may be the server itself, or a stranger.
     let peer = NodeId(1 + dice.below(5));
 
     match dice.below(4) {
-        0 => AddedInput::Committed { entry, term },
-        1 => AddedInput::SendSnapshot {
-            to: peer,
-            index: dice.pick(&[entry.index, node.commit_index()]),
-        },
-        2 => AddedInput::ReceiveWithoutSnapshot(some_envelope(dice, node)),
+        0 => Input::Committed { entry, term },
+        1 => {
+            Input::SendSnapshot { to: peer, index: dice.pick(&[entry.index, node.commit_index()]) }
+        }
+        2 => Input::ReceiveWithoutSnapshot(some_envelope(dice, node)),
         _ => {
             let to = NodeId(if dice.one_in(50) { 2 } else { 1 });
             let body = match dice.below(4) {
-                0 => AddedBody::RemovalInquiry,
-                1 => AddedBody::RemovalInquiryReply { asked_in: term, granted: dice.one_in(2) },
-                2 => AddedBody::SnapshotCopy(Snapshot::new(entry, voters(&[1, 2, 3]))),
-                _ => AddedBody::SnapshotLost(entry),
+                0 => Body::RemovalInquiry,
+                1 => Body::RemovalInquiryReply { asked_in: term, granted: dice.one_in(2) },
+                2 => Body::SnapshotCopy(Snapshot::new(entry, voters(&[1, 2, 3]))),
+                _ => Body::SnapshotLost(entry),
             };
-            AddedInput::Receive(AddedEnvelope { from: peer, to, term, body })
+            Input::Receive(Envelope { from: peer, to, message: Message::new(term, body) })
         }
     }
 }

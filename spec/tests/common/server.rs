@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use quorate_spec::property::TakenStep;
 use quorate_spec::property::history::{Event, asked};
-use quorate_spec::property::reads::{published_in_time, waits_for};
-use quorate_spec::property::refines::{may_serve, refines_at};
-use quorate_spec::property::step::{broken_by_restart, broken_by_step_at};
-use quorate_spec::property::{Claim, TakenStep};
+use quorate_spec::property::reads::waits_for;
+use quorate_spec::property::step::broken_by_restart;
 use quorate_spec::role::{Leadership, Progress};
 use quorate_spec::{
-    AddedInput, AddedOutgoing, AnyInput, Body, Configuration, Durable, Effects, EntryId, Envelope,
-    HardState, Input, Instant, Limit, Log, Message, Moment, Node, NodeId, Outgoing, Params,
-    Persist, Protocol, ReadView, Role, RoleName, Sound, Term, Token,
+    Body, Configuration, Durable, Effects, EntryId, Envelope, HardState, Input, Instant, Limit,
+    Log, Message, Moment, Node, NodeId, Outgoing, Params, Persist, Protocol, ReadView, Role,
+    RoleName, Sound, Term, Token,
 };
 
 use super::{
@@ -96,37 +95,22 @@ impl Server {
         let moment = Moment { now: Instant(self.now), draw: self.draw };
         let mut effects = Effects::default();
         self.protocol.step(&mut self.node, moment, input.clone(), &mut effects);
-        let waits = self.waits_for_reads(&input, &effects);
-        let params = &self.protocol.params;
-        let mut broken = broken_by_step_at(params, moment.now, &before, &input, &self.node);
-        let published = published_in_time(seen, self.read_view(), &effects);
-        broken.require(Claim::PublishedInTime, published);
-        broken.require(Claim::ReadProgress, waits);
-        let refined = refines_at(params, moment.now, &before, &input, &self.node, &effects);
-        let refined = refined.and(may_serve(params, &self.node, self.read_view()));
-        assert_eq!(refined, Ok(()), "{input:?}\n{before:?}\n{:?}", self.node);
-        assert!(broken.is_empty(), "{input:?} breaks {broken:?}\n{before:?}\n{:?}", self.node);
-        self.writes.extend(effects.persist.clone());
-        effects
-    }
+        assert!(self.waits_for_reads(&input, &effects), "{input:?} breaks ReadProgress");
 
-    /// Feeds an added input to the server, and checks the step. Also returns the added messages.
-    pub(crate) fn step_added(&mut self, input: AddedInput) -> (Effects, Vec<AddedOutgoing>) {
-        let before = &self.node.clone();
-        let input = &AnyInput::Added(input);
-        let now = Instant(self.now);
-        let moment = Moment { now, draw: self.draw };
-        let mut effects = Effects::default();
-        let added = self.protocol.step_any(&mut self.node, moment, input.clone(), &mut effects);
-
-        let taken =
-            TakenStep { now, before, input, after: &self.node, effects: &effects, added: &added };
+        let taken = TakenStep {
+            now: moment.now,
+            before: &before,
+            view: seen,
+            input: &input,
+            after: &self.node,
+            effects: &effects,
+        };
         let finding = taken.judge(&self.protocol.params);
         assert!(finding.claims.is_empty(), "{finding}: {taken:?}");
-        assert!(self.waits_for_reads(&input.base(), &effects), "{input:?} breaks ReadProgress");
+        assert_eq!(effects.publish.unwrap_or(seen), self.read_view(), "{taken:?}");
 
         self.writes.extend(effects.persist.clone());
-        (effects, added)
+        effects
     }
 
     /// Whether each read is answered at most once, and the server remembers it until then.

@@ -97,6 +97,14 @@ fn cases(claim: Claim) -> Vec<Case> {
         ],
         Claim::AckDurability => vec![ack_durability()],
         Claim::CommittedIsDurable => vec![committed_on_disks()],
+        Claim::AddedTermPersisted
+        | Claim::KnownCommitSilent
+        | Claim::KnownCommitInTerm
+        | Claim::LostSnapshotSilent
+        | Claim::CopyCommitted => {
+            let [near, refuted] = crate::repair_claims::near_and_refuted(claim);
+            vec![Case { near, refuted }]
+        }
         Claim::QuorumLog => vec![committed_in_logs()],
         Claim::JointQuorum => vec![committed_by_one_half(), elected_by_one_half()],
         Claim::OneConfigInFlight => one_config_in_flight(),

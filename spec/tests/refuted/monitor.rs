@@ -8,15 +8,15 @@ use quorate_spec::monitor::{BrokenStep, Monitor, Observation};
 use quorate_spec::property::Claim;
 use quorate_spec::rules::{Pledge, Unwritten};
 use quorate_spec::{
-    AddedInput, Body, Configuration, Durable, Duration, Effects, Entries, Envelope, Index, Input,
-    Instant, Kind, Lease, Message, Moment, Node, NodeId, Params, Protocol, Refusal, Rules, Sound,
-    Term, WriteId,
+    Body, Configuration, Durable, Duration, Effects, Entries, Envelope, Index, Input, Instant,
+    Kind, Lease, Message, Moment, Node, NodeId, Params, Protocol, Refusal, Rules, Sound, Term,
+    WriteId,
 };
 use quorate_test_seed::chosen_seed_or;
 
 use super::{VotesAgain, broken_rules};
 use crate::common::dice::Dice;
-use crate::common::script::{BEGIN, Move, Start, Turn, some_added_input};
+use crate::common::script::{BEGIN, Move, Start, Turn, some_rare_input};
 use crate::common::*;
 
 type Checked = Result<(), Box<BrokenStep>>;
@@ -53,21 +53,12 @@ impl<R: Rules> Watched<R> {
                 self.protocol.step(&mut self.node, moment, input.clone(), &mut effects);
                 self.monitor.step(moment, input, &self.node, &effects)?;
             }
-            Move::Added(input) => self.step_added(input)?,
         }
         Ok(())
     }
 
     fn step(&mut self, input: Input) -> Checked {
         self.play((Move::Input(input), 0))
-    }
-
-    fn step_added(&mut self, input: AddedInput) -> Checked {
-        let moment = Moment { now: Instant(self.now), draw: 0 };
-        let mut effects = Effects::default();
-        let added =
-            self.protocol.step_any(&mut self.node, moment, input.clone().into(), &mut effects);
-        self.monitor.step_any(moment, input.into(), &self.node, &effects, &added)
     }
 
     fn receive(&mut self, from: u64, term: u64, body: Body) -> Checked {
@@ -94,7 +85,7 @@ impl<R: Rules> Watched<R> {
     }
 }
 
-/// Plays seeded random scripts, with added inputs between their turns, until the monitor objects.
+/// Plays seeded random scripts, with rare inputs between their turns, until the monitor objects.
 fn random_scripts<R: Rules>(rules: impl Fn() -> R, seed: u64) -> Checked {
     let random = &mut Gen::from_size_and_seed(60, seed);
     let dice = &mut Dice(seed);
@@ -110,7 +101,7 @@ fn random_scripts<R: Rules>(rules: impl Fn() -> R, seed: u64) -> Checked {
         for turn in Vec::<Turn>::arbitrary(random) {
             server.play(turn.resolve(&server.node))?;
             if dice.one_in(8) {
-                server.step_added(some_added_input(dice, &server.node))?;
+                server.step(some_rare_input(dice, &server.node))?;
             }
         }
     }

@@ -76,7 +76,6 @@ impl<H: NodeHost> Driver<H> {
             Control::Transfer(to, answer) => self.transfer(to, answer)?,
             Control::Snapshot(answer) => self.operator_wants_snapshot(answer)?,
             Control::Upkeep(event) => self.upkeep_event(event)?,
-            Control::Added(envelope) => self.receive_added(envelope)?,
             Control::Shutdown => self.shut_down()?,
         }
         Ok(())

@@ -8,10 +8,7 @@ mod model;
 mod peers;
 mod stored;
 
-use quorate_spec::lost_snapshot::LostSnapshotRules;
-use quorate_spec::{
-    AddedInput, AnyInput, Duration, EntryId, Index, Input, Instant, Node, NodeId, Sound,
-};
+use quorate_spec::{Duration, EntryId, Index, Input, Instant, Node, NodeId, Rules, Sound};
 
 pub(crate) use self::peers::Lack;
 use self::peers::PeerSnapshots;
@@ -107,7 +104,7 @@ pub(super) enum SnapshotEvent {
 /// "The snapshot" is the one that has come with the event.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum SnapshotAction {
-    Step(AnyInput),
+    Step(Input),
     /// Ask the machine for a snapshot.
     Take {
         needs_data: bool,
@@ -197,10 +194,10 @@ impl Snapshots {
         stored.hold_log(facts);
 
         if let Some(input) = peers.expire(facts) {
-            return Some(SnapshotAction::Step(input.into()));
+            return Some(SnapshotAction::Step(input));
         }
         if let Some(input) = stored.cut(facts, |at| peers.need_log(at, facts)) {
-            return Some(SnapshotAction::Step(input.into()));
+            return Some(SnapshotAction::Step(input));
         }
         if let Some(peer) = peers.send_stored(stored, facts) {
             return Some(SnapshotAction::SendStored(peer));
@@ -219,13 +216,13 @@ impl Snapshots {
     }
 
     /// The form in which the protocol gets this input, if at all (rules S13, S14).
-    pub(super) fn admit(&self, input: AnyInput) -> Option<AnyInput> {
+    pub(super) fn admit(&self, input: Input) -> Option<Input> {
         match input {
             input if !self.is_lost() => Some(input),
-            AnyInput::Base(Input::Receive(it)) if Safeguard::WithholdsAcknowledgements.is_on() => {
-                Some(AddedInput::ReceiveWithoutSnapshot(it).into())
+            Input::Receive(it) if Safeguard::WithholdsAcknowledgements.is_on() => {
+                Some(Input::ReceiveWithoutSnapshot(it))
             }
-            input => Some(input).filter(|it| Sound.takes_without_snapshot(&it.base())),
+            input => Some(input).filter(|it| Sound.takes_without_snapshot(it)),
         }
     }
 
@@ -238,9 +235,9 @@ impl Snapshots {
 /// After a restart, a durable machine may be ahead of the commit index (rule S17).
 fn commit_of_store(Facts { node, applied, .. }: &Facts) -> Option<SnapshotAction> {
     let entry = EntryId { term: node.log().term_at(*applied)?, index: *applied };
-    let input = AddedInput::Committed { entry, term: node.current_term() };
+    let input = Input::Committed { entry, term: node.current_term() };
     let is_new = *applied > node.commit_index() && Safeguard::TellsKnownCommit.is_on();
-    if is_new { Some(SnapshotAction::Step(input.into())) } else { None }
+    if is_new { Some(SnapshotAction::Step(input)) } else { None }
 }
 
 /// Spaces attempts out, because each one may read the whole state and fill the disk.

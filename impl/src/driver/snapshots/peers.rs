@@ -6,11 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_spec::lost_snapshot::LostSnapshotRules;
 use quorate_spec::role::{Pace, Progress};
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, Duration, EntryId, Index, Input, Instant, Node, NodeId,
-    Sound, Term,
+    Body, Duration, EntryId, Envelope, Index, Input, Instant, Message, Node, NodeId, Rules, Sound,
+    Term,
 };
 use serde::{Deserialize, Serialize};
 
@@ -144,9 +143,9 @@ impl PeerSnapshots {
             return None;
         }
         let term = lack.term?;
-        let body = AddedBody::SnapshotLost(lack.lost);
-        let news = AddedInput::Receive(AddedEnvelope { from: peer, to: node.id(), term, body });
-        Some(SnapshotAction::Step(news.into()))
+        let message = Message::new(term, Body::SnapshotLost(lack.lost));
+        let news = Input::Receive(Envelope { from: peer, to: node.id(), message });
+        Some(SnapshotAction::Step(news))
     }
 
     /// The peers that wait for a snapshot up to `last`.
@@ -199,7 +198,7 @@ impl PeerSnapshots {
         let mut actions = Vec::new();
         for to in peers {
             self.begin(to, index, facts);
-            actions.push(SnapshotAction::Step(AddedInput::SendSnapshot { to, index }.into()));
+            actions.push(SnapshotAction::Step(Input::SendSnapshot { to, index }));
         }
         actions
     }
@@ -247,7 +246,7 @@ impl PeerSnapshots {
             .filter(|(id, it)| is_whole_voter(id) && has_answered(it, facts) && has_data(it));
 
         let (heir, _) = heirs.max_by_key(|(_, it)| it.match_index)?;
-        Some(SnapshotAction::Step(Input::TransferLeadership(*heir).into()))
+        Some(SnapshotAction::Step(Input::TransferLeadership(*heir)))
     }
 
     /// Ends stalled transfers and old requests. Tells the protocol of a transfer that it still waits for.

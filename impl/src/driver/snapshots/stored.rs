@@ -1,8 +1,7 @@
 //! The part of [`Snapshots`] that concerns the node's own disk. A new snapshot replaces a damaged or lost one, and
 //! a cut makes a damaged part of the log obsolete.
 
-use quorate_spec::lost_snapshot::LostSnapshotRules;
-use quorate_spec::{EntryId, Index, Input, Instant, Node, Sound, Term};
+use quorate_spec::{EntryId, Index, Input, Instant, Node, Rules, Sound, Term};
 
 use super::{Facts, Lack, PATIENCE, Retry, SnapshotAction, Snapshots};
 use crate::runtime::safeguards::Safeguard;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quorate_spec::{AddedInput, AnyInput, EntryId, Index, Input, Instant, NodeId};
+use quorate_spec::{EntryId, Index, Input, Instant, NodeId};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
@@ -219,15 +219,15 @@ impl<H: NodeHost> Driver<H> {
 
     fn step_for_snapshots(
         &mut self,
-        input: AnyInput,
+        input: Input,
         state: Option<&MachineState>,
     ) -> Result<(), StopReason> {
         match input {
-            AnyInput::Base(Input::TransferLeadership(to)) => {
+            Input::TransferLeadership(to) => {
                 let reason = "it has no intact snapshot for its peers";
                 warn!(%to, reason, "the node hands its leadership over");
             }
-            AnyInput::Base(Input::SnapshotTaken { index }) => {
+            Input::SnapshotTaken { index } => {
                 self.upkeep.kept_log.warn_of_cut(&self.node, self.upkeep.room.as_ref(), index);
             }
             _ => {}
@@ -245,7 +245,7 @@ impl<H: NodeHost> Driver<H> {
         // If a reader has just found damage, the transfer stalls and the peer asks again.
         let Some(bytes) = sendable(&*self.storage, base) else { return Ok(()) };
 
-        let input = AddedInput::SendSnapshot { to, index: base.index };
+        let input = Input::SendSnapshot { to, index: base.index };
         self.step(input, ContentSource::Snapshot(bytes))
     }
 

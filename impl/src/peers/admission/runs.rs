@@ -191,7 +191,8 @@ impl Admission {
         }
 
         // A snapshot's connection has no introduction, so the snapshot may come from a run that is not known yet.
-        if kind != Kind::InstallSnapshot || !Safeguard::IntroducesBeforeSnapshots.is_on() {
+        let is_snapshot = envelope.message.body.snapshot().is_some();
+        if !is_snapshot || !Safeguard::IntroducesBeforeSnapshots.is_on() {
             self.witness(peer, Kept::by_sender(envelope));
         }
         Ruling::Accept
@@ -208,7 +209,9 @@ impl Admission {
         }
         let (mut last, runs) = match &message.body {
             Body::AppendEntries { prev, entries, .. } => (*prev, &entries.runs[..]),
-            Body::InstallSnapshot { snapshot } => (snapshot.last, &[][..]),
+            Body::InstallSnapshot { snapshot } | Body::SnapshotCopy(snapshot) => {
+                (snapshot.last, &[][..])
+            }
             _ => return false,
         };
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quorate_spec::{Body, EntryId, Envelope, NodeId};
+use quorate_spec::{EntryId, Envelope, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinHandle};
 use tracing::{Instrument, debug, info, info_span, warn};
@@ -357,8 +357,8 @@ fn check(
         return Err(Fault::Impersonation { from, claimed, to });
     }
 
-    match &envelope.message.body {
-        Body::InstallSnapshot { snapshot } if snapshot.last == offer.last => Ok(()),
+    match envelope.message.body.snapshot() {
+        Some(snapshot) if snapshot.last == offer.last => Ok(()),
         _ => Err(SnapshotFault::OtherSnapshot.into()),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_spec::{Body, EntryId};
+use quorate_spec::EntryId;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -131,10 +131,7 @@ fn is_of(packet: &Packet, state: &StateBytes) -> bool {
 
 /// The last entry that the packet's snapshot covers.
 fn covers(packet: &Packet) -> Option<EntryId> {
-    match &packet.envelope.message.body {
-        Body::InstallSnapshot { snapshot } => Some(snapshot.last),
-        _ => None,
-    }
+    packet.envelope.message.body.snapshot().map(|snapshot| snapshot.last)
 }
 
 /// Sends the peer every snapshot that is put into its slot, one after the other, forever.
@@ -352,7 +349,7 @@ mod tests {
     fn packet(state: &StateBytes) -> Packet {
         let last = EntryId { term: Term(1), index: Index(5) };
         let snapshot = Snapshot::new(last, Configuration::default());
-        let body = Body::InstallSnapshot { snapshot };
+        let body = quorate_spec::Body::InstallSnapshot { snapshot };
         let message = Message { term: Term(1), stamp: Stamp::default(), body };
         let envelope = Envelope { from: NodeId(1), to: NodeId(2), message };
         Packet { envelope, records: Vec::new(), state: Some(state.clone()) }

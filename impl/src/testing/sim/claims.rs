@@ -9,10 +9,7 @@ use quorate_spec::property::cluster::{
     snapshot_committed,
 };
 use quorate_spec::property::history::{Event, answered, asked, events};
-use quorate_spec::property::reads::{
-    lease_exclusive, lease_read_is_linearizable, published_in_time, waits_for,
-};
-use quorate_spec::property::refines::may_serve;
+use quorate_spec::property::reads::{lease_exclusive, lease_read_is_linearizable, waits_for};
 use quorate_spec::property::restart::{durable_index_sound, restart_recovers};
 use quorate_spec::property::step::broken_by_effects;
 use quorate_spec::property::{Claim, ClaimSet};
@@ -24,17 +21,18 @@ use crate::runtime::clock::Clock;
 /// The claims that this step alone breaks.
 pub(super) fn by_step(step: &ObservedStep<'_>) -> ClaimSet {
     let ObservedStep { protocol, before, after, effects, broken, .. } = *step;
-    let params = &protocol.params;
     let mut broken = broken.union(broken_by_effects(effects));
-    let (was, is) = (protocol.read_view(before), protocol.read_view(after));
-    broken.require(Claim::PublishedInTime, published_in_time(was, is, effects));
-    broken.require(Claim::Refines, may_serve(params, after, is).is_ok());
+    let published = effects.publish.unwrap_or_else(|| protocol.read_view(before));
+    broken.require(Claim::PublishedInTime, published == protocol.read_view(after));
     broken
 }
 
 /// Whether only a server that has its snapshot may send this message (rules S13, S14).
 pub(super) fn vouches_for_state(envelope: &Envelope) -> bool {
-    matches!(envelope.message.body.kind(), Kind::AppendAccepted | Kind::PreVote | Kind::RequestVote)
+    matches!(
+        envelope.message.body.kind(),
+        Kind::AppendAccepted | Kind::PreVote | Kind::RequestVote | Kind::RemovalInquiry
+    )
 }
 
 /// The events of a step that the history records.

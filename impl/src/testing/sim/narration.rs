@@ -43,7 +43,7 @@ pub(super) fn crashes(at: Boundary) -> &'static str {
 pub(super) fn line(step: &ObservedStep<'_>) -> String {
     let (input, after) = (step.input, step.after);
     let input = match input {
-        Input::Receive(it) => {
+        Input::Receive(it) | Input::ReceiveWithoutSnapshot(it) => {
             format!("{:?} of {} from {}", it.message.body.kind(), it.message.term, it.from)
         }
         Input::Persisted(id) => format!("write {id} is durable"),

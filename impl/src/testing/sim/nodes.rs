@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::property::TakenStep;
-use quorate_spec::{AddedOutgoing, AnyInput, Effects, Moment, Node, NodeId, Protocol};
+use quorate_spec::{Body, Effects, Input, Moment, Node, NodeId, Protocol};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
@@ -272,10 +272,10 @@ impl Transport for NodeLife {
                 let Ok(bytes) = state.to_vec() else { return };
                 packet.state = Some(bytes.into());
             }
-            match quorate_spec::lost_snapshot::is_copy(&packet.envelope.message) {
-                true => self.world.count("copies of snapshots"),
-                false => self.world.released(&packet.envelope),
+            if let Body::SnapshotCopy(_) = packet.envelope.message.body {
+                self.world.count("copies of snapshots");
             }
+            self.world.released(&packet.envelope);
             let to = packet.envelope.to;
             let has_own_connection = packet.state.is_some() && self.book.is_some();
             let cargo = SimMessage::Packet(Box::new(packet));
@@ -365,17 +365,19 @@ impl NodeHost for NodeLife {
         protocol: &Protocol,
         node: &mut Node,
         moment: Moment,
-        input: AnyInput,
+        input: Input,
         effects: &mut Effects,
-    ) -> Vec<AddedOutgoing> {
-        let (before, asked) = (node.clone(), input.clone());
-        let added = protocol.step_any(node, moment, input, effects);
-        let (before, input, after) = (&before, &asked, &*node);
-        let taken = TakenStep { now: moment.now, before, input, after, effects, added: &added };
-        let (input, broken) = (&*input.base(), taken.judge(&protocol.params).claims);
+    ) {
+        let before = &node.clone();
+        let view = protocol.read_view(before);
+        protocol.step(node, moment, input.clone(), effects);
+
+        let input = &input;
+        let after = &*node;
+        let taken = TakenStep { now: moment.now, before, view, input, after, effects };
+        let broken = taken.judge(&protocol.params).claims;
         let step = ObservedStep { protocol, before, input, after, effects, broken };
         self.world.stepped(self.id, self.life, &step);
         self.falsifier.falsify(node, effects);
-        added
     }
 }

@@ -1,7 +1,7 @@
 //! The format of letters: the messages with which nodes forward proposals, ask each other, and return
 //! the answers. A letter begins with a byte for its kind. Numbers are little-endian.
 
-use quorate_spec::{AddedEnvelope, EntryId, Index, NodeId, Term};
+use quorate_spec::{EntryId, Index, NodeId, Term};
 
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
@@ -25,8 +25,6 @@ pub(crate) enum Letter {
     Logged { ticket: u64, entry: EntryId },
     /// A request of the library, such as a change of the members. The node replies with a [`Letter::Answer`].
     Errand { ticket: u64, errand: Vec<u8> },
-    /// An added message of the protocol. Its first version stands in the place of the ticket.
-    Added(AddedEnvelope),
 }
 
 const FORWARD: u8 = 1;
@@ -38,21 +36,7 @@ const UNANSWERED: u8 = 6;
 const ASK_LEVEL: u8 = 7;
 const LOGGED: u8 = 8;
 const ERRAND: u8 = 9;
-const ADDED: u8 = 10;
-
-/// The most bytes of an added message. Its contents may take many times as much memory.
-const LONGEST_ADDED: usize = 1 << 16;
-
-/// Whether a node that speaks this version of the protocol can read the letter.
-pub(crate) fn is_readable_in(version: u8, letter: &[u8]) -> bool {
-    match letter.first() {
-        // A program may send letters of its own, with any bytes.
-        Some(&ADDED) if Letter::from_bytes(letter).is_some() => {
-            number(&letter[1..]).is_none_or(|(first, _)| u64::from(version) >= first)
-        }
-        _ => true,
-    }
-}
+// Kind 10 is reserved: release 16 takes it for a message of the protocol.
 
 impl Letter {
     pub(crate) fn to_bytes(&self) -> Payload {
@@ -95,13 +79,6 @@ impl Letter {
                 begin(&mut bytes, ERRAND, *ticket);
                 bytes.extend_from_slice(errand);
             }
-            Letter::Added(envelope) => {
-                let first_version = envelope.body.first_version().map_or(u64::MAX, u64::from);
-                let message =
-                    postcard::to_allocvec(envelope).expect("a message has a known length");
-                begin(&mut bytes, ADDED, first_version);
-                bytes.extend(message);
-            }
         }
         bytes.into()
     }
@@ -134,10 +111,6 @@ impl Letter {
                 Some(Letter::Logged { ticket, entry })
             }
             ERRAND => Some(Letter::Errand { ticket, errand: rest.to_vec() }),
-            ADDED if rest.len() <= LONGEST_ADDED => {
-                let (envelope, []) = postcard::take_from_bytes(rest).ok()? else { return None };
-                Some(Letter::Added(envelope))
-            }
             _ => None,
         }
     }
@@ -211,13 +184,7 @@ fn number(bytes: &[u8]) -> Option<(u64, &[u8])> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_spec::{AddedBody, Configuration, Snapshot};
-
     use super::*;
-
-    fn added(body: AddedBody) -> Letter {
-        Letter::Added(AddedEnvelope { from: NodeId(1), to: NodeId(2), term: Term(3), body })
-    }
 
     fn letters() -> Vec<Letter> {
         let entry = EntryId { term: Term(7), index: Index(u64::MAX) };
@@ -234,31 +201,8 @@ mod tests {
                 Letter::AskLevel { ticket: 2 },
                 Letter::Logged { ticket: 3, entry },
                 Letter::Errand { ticket: 4, errand: vec![6] },
-                added(AddedBody::RemovalInquiry),
             ])
             .collect()
-    }
-
-    #[test]
-    fn an_added_message_goes_only_to_peers_that_know_it() {
-        let mut bytes = added(AddedBody::RemovalInquiry).to_bytes().to_vec();
-        let readers =
-            |bytes: &[u8]| Vec::from_iter((5..=7).filter(|it| is_readable_in(*it, bytes)));
-        assert!(readers(&bytes).is_empty(), "it travels as a packet");
-        bytes[1..9].copy_from_slice(&6_u64.to_le_bytes());
-        assert_eq!(readers(&bytes), [6, 7]);
-        assert_eq!(readers(b"\na letter of a program"), [5, 6, 7]);
-    }
-
-    #[test]
-    fn an_added_message_has_a_limit_and_no_trailing_bytes() {
-        let copy = |voters| {
-            let members = Configuration::of((0..voters).map(NodeId));
-            added(AddedBody::SnapshotCopy(Snapshot::new(EntryId::ZERO, members))).to_bytes()
-        };
-        assert!(Letter::from_bytes(&copy(7)).is_some());
-        assert_eq!(Letter::from_bytes(&[&copy(7)[..], &[0]].concat()), None);
-        assert_eq!(Letter::from_bytes(&copy(30_000)), None);
     }
 
     #[test]
@@ -279,7 +223,7 @@ mod tests {
                 | Letter::Ask { .. }
                 | Letter::Answer { .. }
                 | Letter::Errand { .. } => 9,
-                Letter::AskLevel { .. } | Letter::Added(_) | Letter::Logged { .. } => bytes.len(),
+                Letter::AskLevel { .. } | Letter::Logged { .. } => bytes.len(),
                 Letter::Forwarded { outcome: Ok(_), .. } => 25,
                 Letter::Forwarded { outcome: Err(_), .. } => bytes.len(),
             };

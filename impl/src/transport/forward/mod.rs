@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use quorate_spec::{AddedEnvelope, EntryId, NodeId, ReadView, Term};
+use quorate_spec::{EntryId, NodeId, ReadView, Term};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tracing::warn;
 
@@ -42,8 +42,6 @@ use crate::transport::{Disconnection, Transport};
 /// After this time without an outcome, the leader names the entry of a forwarded command.
 const SLOW: Duration = Duration::from_millis(200);
 
-type AddedSink = Box<dyn Fn(AddedEnvelope) + Send + Sync>;
-
 /// Forwards commands, and returns each answer to the client that waits for it.
 #[derive(Clone)]
 pub(crate) struct Forwarder {
@@ -53,8 +51,6 @@ pub(crate) struct Forwarder {
     questions: Arc<Questions>,
     /// The requests of the library on other nodes.
     errands: Arc<Questions>,
-    /// Takes the added messages of the protocol.
-    added: Arc<OnceLock<AddedSink>>,
     outcomes: Arc<RecentOutcomes>,
     standing: Arc<SharedStanding>,
     /// Shows who leads.
@@ -191,7 +187,6 @@ impl Forwarder {
             errands: Arc::new(Questions::new(first)),
             outcomes,
             standing,
-            added: Arc::default(),
             view,
             members,
             patience: limits.forward_patience,
@@ -291,11 +286,6 @@ impl Forwarder {
         self.questions.exchange(&*self.transport, node, letter).await
     }
 
-    /// Names the receiver of added messages, which must not wait. Call it while the node starts.
-    pub(crate) fn pass_added_to(&self, sink: impl Fn(AddedEnvelope) + Send + Sync + 'static) {
-        self.added.get_or_init(|| Box::new(sink));
-    }
-
     /// Receives the errands of other nodes. Call it while the node starts.
     pub(crate) fn errands(&self) -> mpsc::Receiver<Question> {
         self.errands.receive()
@@ -378,13 +368,6 @@ impl Forwarder {
                 }
             }
             Letter::Logged { ticket, entry } => self.shared.name_entry(from, ticket, entry),
-            Letter::Added(envelope) => {
-                if envelope.from == from
-                    && let Some(sink) = self.added.get()
-                {
-                    sink(envelope);
-                }
-            }
             Letter::Errand { ticket, errand } => {
                 self.errands.asked(Arc::clone(&self.transport), from, ticket, errand);
             }

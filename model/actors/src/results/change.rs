@@ -2,8 +2,8 @@
 
 use quorate_spec::role::{PendingRead, Progress};
 use quorate_spec::{
-    AddedInput, AnyInput, AppendOutcome, Body, Durable, EntryId, Envelope, HardState, Index, Input,
-    Kind, Log, NodeId, RoleName, Term,
+    AppendOutcome, Body, Durable, EntryId, Envelope, HardState, Index, Input, Kind, Log, NodeId,
+    RoleName, Term,
 };
 
 use super::story::Steps;
@@ -15,27 +15,20 @@ impl Change {
         self.new.node.id()
     }
 
-    /// The protocol's message that arrived.
-    pub(super) fn received(&self) -> Option<&Envelope> {
-        match &self.trigger {
-            Trigger::Input(
-                AnyInput::Base(Input::Receive(envelope))
-                | AnyInput::Added(AddedInput::ReceiveWithoutSnapshot(envelope)),
-            ) => Some(envelope),
-            _ => None,
-        }
+    pub(super) fn input(&self) -> Option<&Input> {
+        let Trigger::Input(input) = &self.trigger else { return None };
+        Some(input)
     }
 
-    pub(super) fn added_input(&self) -> Option<&AddedInput> {
-        match &self.trigger {
-            Trigger::Input(AnyInput::Added(input)) => Some(input),
-            _ => None,
-        }
+    /// The protocol's message that arrived.
+    pub(super) fn received(&self) -> Option<&Envelope> {
+        self.input()?.received()
     }
 
     /// Whether a store or a peer says that an entry is committed, so that the server counts no copies.
     pub(super) fn is_told_of_commit(&self) -> bool {
-        matches!(self.added_input(), Some(AddedInput::Committed { .. } | AddedInput::Receive(_)))
+        matches!(self.input(), Some(Input::Committed { .. }))
+            || matches!(self.body(), Some(Body::SnapshotCopy(_) | Body::SnapshotLost(_)))
     }
 
     pub(super) fn body(&self) -> Option<&Body> {

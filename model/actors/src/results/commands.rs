@@ -54,10 +54,9 @@ pub(super) fn command_for_harm(
     let is_default = SCENARIOS.iter().chain(&WALKS).any(|it| it.name == scenario.name);
     let is_unchanged = changed_bounds(scenario).is_empty() && seed == DEFAULT_SEED;
 
-    // The default check delivers no added input, so this family takes its place.
-    let has_added_inputs =
-        scenario.has_stores || scenario.loses_snapshots || scenario.shares_snapshots;
-    let family = family_of(scenario.name).filter(|_| has_added_inputs);
+    // The default check has no lost snapshot and no durable store, so this family takes its place.
+    let has_repairs = scenario.has_stores || scenario.loses_snapshots || scenario.shares_snapshots;
+    let family = family_of(scenario.name).filter(|_| has_repairs);
     let has_wider_check = is_default || family.is_some();
 
     // The harm often lies in another scenario than the first wrong step.

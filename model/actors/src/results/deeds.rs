@@ -1,6 +1,6 @@
 //! The phrases for what a server has changed: role, vote, log, disk, commit, reads and lease.
 
-use quorate_spec::{AddedInput, Body, Index, Kind, RoleName, Token};
+use quorate_spec::{Body, Index, Input, Kind, RoleName, Token};
 
 use super::change::{entry_at, extra_entries, memory, progress, progresses, waiting_reads};
 use super::labels::{
@@ -21,7 +21,7 @@ pub(super) fn deeds(scenario: &Scenario, change: &Change) -> Vec<String> {
         if scenario.has_slow_disks {
             disk(change, &mut news);
         }
-        added_input(change, &mut news);
+        input(change, &mut news);
         election(change, &mut news);
         transfer(change, &mut news);
         answers(change, &mut news);
@@ -76,15 +76,29 @@ fn crash(change: &Change, news: &mut Vec<String>) {
 }
 
 /// What the step's own sentence does not say of its input.
-fn added_input(change: &Change, news: &mut Vec<String>) {
-    match change.added_input() {
-        Some(AddedInput::Committed { entry, .. }) => {
+/// What the label of the step does not say about its input. Each input needs a [`Timer`](crate::Timer) or a
+/// message that causes it: see `Server::on_timer`.
+fn input(change: &Change, news: &mut Vec<String>) {
+    let Some(input) = change.input() else { return };
+    match input {
+        Input::Committed { entry, .. } => {
             news.push(format!("finds {entry:?} applied in its durable store"));
         }
-        Some(AddedInput::ReceiveWithoutSnapshot(_)) => {
+        Input::ReceiveWithoutSnapshot(_) if !change.is_told_of_commit() => {
             news.push("handles that message without its snapshot".into());
         }
-        _ => {}
+        Input::Tick
+        | Input::Receive(_)
+        | Input::Persisted(_)
+        | Input::Propose { .. }
+        | Input::ChangeMembers(_)
+        | Input::SnapshotTaken { .. }
+        | Input::SnapshotFailed { .. }
+        | Input::Campaign
+        | Input::TransferLeadership(_)
+        | Input::Read(_)
+        | Input::ReceiveWithoutSnapshot(_)
+        | Input::SendSnapshot { .. } => {}
     }
 }
 

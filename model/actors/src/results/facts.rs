@@ -4,7 +4,7 @@
 
 use quorate_spec::durable::{SnapshotWrite, Write};
 use quorate_spec::{
-    AddedInput, Body, Configuration, Durable, HardState, Index, Outgoing, Params, ReadView,
+    Body, Configuration, Durable, HardState, Index, Input, Outgoing, Params, ReadView,
 };
 
 use super::change::{entry_at, memory, progresses, written};
@@ -47,7 +47,7 @@ pub(super) fn facts(scenario: &Scenario, step: &[&Change], position: usize) -> S
 /// The parts of the input that the step's own sentence leaves out.
 fn input(change: &Change, facts: &mut Vec<String>) {
     let id = change.id();
-    if let Some(AddedInput::SendSnapshot { index, .. }) = change.added_input() {
+    if let Some(Input::SendSnapshot { index, .. }) = change.input() {
         let committed = change.old.node.commit_index();
         facts.push(format!(
             "{id:?} has commit {committed}, and is asked for a snapshot up to {index}."

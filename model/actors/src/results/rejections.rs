@@ -64,10 +64,6 @@ fn breakers(steps: &[&RejectedStep], rule: &str) -> String {
 
 /// The rule that says most about this finding.
 pub(super) fn rule(rejection: Rejection) -> String {
-    if let Some(added) = rejection.added {
-        return added.sentence().into();
-    }
-
     let claim = rejection.claims.iter().find(|claim| *claim != Claim::Refines);
 
     // Several checks share each guard about the disk. The claim beside it says which has failed.

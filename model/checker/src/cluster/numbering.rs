@@ -1,6 +1,6 @@
 //! Lists the steps that the numbers of `--steps`, of links and of saved runs refer to.
 
-use quorate_spec::{AddedBody, Envelope, Message, MessageView};
+use quorate_spec::{Body, Envelope, Message};
 use quorate_testbed::rules::released::Release;
 
 use crate::server::Operation;
@@ -53,5 +53,5 @@ impl SliceModel {
 }
 
 fn is_inquiry(message: &Message) -> bool {
-    matches!(message.view(), MessageView::Added(AddedBody::RemovalInquiry))
+    message.body == Body::RemovalInquiry
 }

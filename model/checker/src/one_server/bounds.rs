@@ -63,8 +63,8 @@ pub(super) enum Inputs {
     Crashes,
     /// Messages for another server.
     Strays,
-    /// Each `AddedInput`, with each added message.
-    Added,
+    /// What concerns lost snapshots and durable stores.
+    Repairs,
 }
 
 impl Inputs {
@@ -91,7 +91,7 @@ impl Inputs {
         (Inputs::Reports, "disk reports"),
         (Inputs::Crashes, "crashes"),
         (Inputs::Strays, "messages for other servers"),
-        (Inputs::Added, "added inputs and messages"),
+        (Inputs::Repairs, "lost snapshots and known commits"),
     ];
 
     /// All groups, without their names.
@@ -172,6 +172,12 @@ pub struct OneServerCheck {
 }
 
 impl OneServerCheck {
+    /// Whether the server gets the inputs about lost snapshots and known commits.
+    #[must_use]
+    pub fn has_repairs(&self) -> bool {
+        self.inputs.contains(Inputs::Repairs)
+    }
+
     /// The settings of the server. A node accepts them.
     #[must_use]
     pub fn params(&self) -> Params {

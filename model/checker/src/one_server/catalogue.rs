@@ -48,7 +48,7 @@ const FOLLOWER: OneServerCheck =
 const RANDOM: OneServerCheck = OneServerCheck {
     clusters: Random,
     // A further group would change every run, and the steps that users have saved.
-    inputs: Inputs::set(Inputs::GROUPS.split_at(Added as usize).0),
+    inputs: Inputs::set(Inputs::GROUPS.split_at(Repairs as usize).0),
     inherited: 2,
     roles: ANY_ROLE,
     terms: 5,
@@ -65,7 +65,7 @@ const RANDOM: OneServerCheck = OneServerCheck {
 const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-random",
-        about: "Makes random runs that mix all but the added inputs, in random clusters with random settings.",
+        about: "Makes random runs that mix all inputs but lost snapshots and known commits, in random clusters with random settings.",
         runs: 1_200,
         ..RANDOM
     },
@@ -326,8 +326,8 @@ const FIRST: &[OneServerCheck] = &[
     },
     OneServerCheck {
         name: "one-server-added",
-        about: "Gets the added inputs and messages in every role, while a write is pending.",
-        inputs: Inputs::set(&[Added, Timers, Grants, Heartbeats, Acks, Compactions, Reports]),
+        about: "Gets copies of snapshots and news of commits in every role, while a write is pending.",
+        inputs: Inputs::set(&[Repairs, Timers, Grants, Heartbeats, Acks, Compactions, Reports]),
         last_inputs: Inputs::set(&[Entries, Crashes]),
         inherited: 2,
         roles: ANY_ROLE,
@@ -337,7 +337,7 @@ const FIRST: &[OneServerCheck] = &[
     },
     OneServerCheck {
         name: "one-server-random-added",
-        about: "Makes random runs that mix the added inputs with all others.",
+        about: "Makes random runs that mix lost snapshots and known commits with all other inputs.",
         inputs: Inputs::set(&Inputs::GROUPS),
         runs: 400,
         ..RANDOM

@@ -7,9 +7,8 @@
 //! `docs/audit/one-server.md` lists these bounds.
 
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, AppendOutcome, Body, Configuration, Entries, EntryId,
-    Envelope, Index, Input, Instant, Log, Message, Node, NodeId, Snapshot, Stamp, Target, Term,
-    Token,
+    AppendOutcome, Body, Configuration, Entries, EntryId, Envelope, Index, Input, Instant, Log,
+    Message, Node, NodeId, Snapshot, Stamp, Target, Term, Token,
 };
 use quorate_testbed::frozen;
 
@@ -32,8 +31,6 @@ const TOKENS: u64 = 5_000_000_000;
 pub(super) enum Action {
     /// The server takes a step.
     Step(Input),
-    /// The server takes a step with an added input.
-    Added(AddedInput),
     /// The disk reports so many pending writes. With 0, it repeats its last report.
     Report(usize),
     /// The driver asks for a request to this server.
@@ -132,15 +129,15 @@ impl<'a> Generator<'a> {
             Inputs::Broadcasts => Action::Broadcast,
             Inputs::Reports => Action::Report(choose.between(0, pending) as usize),
             Inputs::Crashes => Action::Crash(choose.between(0, pending) as usize),
-            Inputs::Added => Action::Added(self.added(choose)?),
+            Inputs::Repairs => self.repair(choose)?,
             Inputs::Strays => self.stray(choose)?,
         };
 
         // The step is judged, but a search does not go on from it. The server ignores the message, or
         // reaches the same state as with its snapshot, so checks with the ordinary message cover what
         // follows. No test compares the two states.
-        let repeats = check.runs == 0
-            && matches!(action, Action::Added(AddedInput::ReceiveWithoutSnapshot(_)));
+        let repeats =
+            check.runs == 0 && matches!(action, Action::Step(Input::ReceiveWithoutSnapshot(_)));
         Some((action, check.inputs.contains(group) && !repeats))
     }
 
@@ -232,36 +229,36 @@ impl<'a> Generator<'a> {
         Some(target)
     }
 
-    /// Every added input and message.
-    fn added(&self, choose: &mut Choices) -> Option<AddedInput> {
+    /// What concerns lost snapshots and durable stores.
+    fn repair(&self, choose: &mut Choices) -> Option<Action> {
         let current = self.node.current_term();
         let body = match choose.between(0, 6) {
             0 => {
                 let entry = self.entry(current, choose);
                 let term = self.term(0, choose)?;
-                return Some(AddedInput::Committed { entry, term });
+                return Some(Action::Step(Input::Committed { entry, term }));
             }
             1 => {
                 let index = Index(choose.between(0, self.node.log().last().index.0 + 1));
-                return Some(AddedInput::SendSnapshot { to: self.sender(choose)?, index });
+                return Some(Action::Step(Input::SendSnapshot { to: self.sender(choose)?, index }));
             }
-            2 => return self.without_snapshot(choose).map(AddedInput::ReceiveWithoutSnapshot),
-            3 => AddedBody::RemovalInquiry,
-            4 => AddedBody::RemovalInquiryReply { asked_in: current, granted: choose.flag() },
-            5 => AddedBody::SnapshotLost(self.entry(current, choose)),
+            2 => return self.without_snapshot(choose),
+            3 => Body::RemovalInquiry,
+            4 => Body::RemovalInquiryReply { asked_in: current, granted: choose.flag() },
+            5 => Body::SnapshotLost(self.entry(current, choose)),
             _ => {
                 let members = self.node.log().configuration().clone();
-                AddedBody::SnapshotCopy(Snapshot::new(self.entry(current, choose), members))
+                Body::SnapshotCopy(Snapshot::new(self.entry(current, choose), members))
             }
         };
 
         let from = self.sender(choose)?;
         let term = self.term(0, choose)?;
-        Some(AddedInput::Receive(AddedEnvelope { from, to: ME, term, body }))
+        Some(Action::receive(from, term, Stamp::NONE, body))
     }
 
     /// A request to a server whose snapshot is lost. Such a server always follows.
-    fn without_snapshot(&self, choose: &mut Choices) -> Option<Envelope> {
+    fn without_snapshot(&self, choose: &mut Choices) -> Option<Action> {
         if self.node.is_leader() || self.node.campaign().is_some() {
             return None;
         }
@@ -272,18 +269,18 @@ impl<'a> Generator<'a> {
             2 => self.vote_request(choose)?,
             _ => self.transfer(choose)?,
         };
-        if let Action::Step(Input::Receive(envelope)) = action { Some(envelope) } else { None }
+        let Action::Step(Input::Receive(envelope)) = action else { return None };
+        Some(Action::Step(Input::ReceiveWithoutSnapshot(envelope)))
     }
 
-    /// A learner's inquiry, or the reply. Both travel as pre-votes of the largest round.
+    /// A learner's inquiry, or the reply.
     fn inquiry(&self, choose: &mut Choices) -> Option<Action> {
         let from = self.sender(choose)?;
         let term = self.term(0, choose)?;
-        let round = Instant(u64::MAX);
         let body = if choose.flag() {
-            Body::PreVoteReply { asked_in: self.node.current_term(), round, granted: false }
+            Body::RemovalInquiryReply { asked_in: self.node.current_term(), granted: false }
         } else {
-            Body::PreVote { last: EntryId::ZERO, round }
+            Body::RemovalInquiry
         };
         Some(Action::receive(from, term, Stamp::NONE, body))
     }

@@ -8,10 +8,8 @@ use quorate_spec::monitor::{BrokenStep, Monitor};
 use quorate_spec::property::release::vote_in;
 use quorate_spec::property::step::broken_by_restart;
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{
-    AddedOutgoing, AnyInput, Effects, Envelope, Input, Limit, Moment, Node, NodeId, Outgoing,
-};
-use quorate_testbed::server::{ServerDisk, narrate};
+use quorate_spec::{Effects, Envelope, Input, Limit, Moment, Node, NodeId, Outgoing};
+use quorate_testbed::server::ServerDisk;
 
 use super::bounds::AGES;
 use super::duties::{self, Breaches, ObservedStep};
@@ -82,7 +80,6 @@ pub(super) struct Outcome {
     pub(super) next: Option<State>,
     /// The effects. A request from a poll is among the messages.
     pub(super) effects: Effects,
-    pub(super) added: Vec<AddedOutgoing>,
     pub(super) findings: Vec<Finding>,
     pub(super) witnesses: Witnesses,
 }
@@ -92,12 +89,6 @@ impl Outcome {
         if let Err(step) = verdict {
             let finding = step.finding();
             self.add_broken(finding.claims, finding.guard);
-            self.findings.extend(finding.added.map(|it| Finding {
-                claim: it.part_of(),
-                why: narrate::added_claim(it),
-                guard: None,
-                duty: None,
-            }));
         }
     }
 
@@ -172,7 +163,6 @@ impl<'a> Judge<'a> {
         outcome.next = more.next.or(outcome.next.take());
         outcome.effects.send.extend(more.effects.send);
         outcome.effects.reads.extend(more.effects.reads);
-        outcome.added.extend(more.added);
         outcome.findings.extend(more.findings);
         outcome.witnesses.add(more.witnesses);
     }
@@ -217,11 +207,10 @@ impl<'a> Judge<'a> {
     fn perform(&mut self, action: &Action) -> Outcome {
         let mut outcome = Outcome::default();
         let next = match action {
-            Action::Step(input) => self.step(&input.clone().into(), 0, &mut outcome),
-            Action::Added(input) => self.step(&input.clone().into(), 0, &mut outcome),
+            Action::Step(input) => self.step(input, 0, &mut outcome),
             Action::Report(writes) => {
                 let report = Input::Persisted(self.state.write_id(*writes));
-                self.step(&report.into(), *writes, &mut outcome)
+                self.step(&report, *writes, &mut outcome)
             }
             Action::Poll(peer, room) => self.poll(*peer, *room, &mut outcome),
             Action::Broadcast | Action::Timeout => None,
@@ -249,14 +238,13 @@ impl<'a> Judge<'a> {
     }
 
     /// `reported` is the number of pending writes that the input reports.
-    fn step(&mut self, any: &AnyInput, reported: usize, outcome: &mut Outcome) -> Option<State> {
+    fn step(&mut self, input: &Input, reported: usize, outcome: &mut Outcome) -> Option<State> {
         let protocol = &self.model.protocol;
         let State { node: before, disk } = self.state;
         let mut after = before.clone();
         let mut effects = Effects::default();
-        let input = &*any.base();
         let moment = self.moment(input);
-        let added = protocol.step_any(&mut after, moment, any.clone(), &mut effects);
+        protocol.step(&mut after, moment, input.clone(), &mut effects);
 
         let params = &protocol.params;
         let step = ObservedStep {
@@ -265,15 +253,13 @@ impl<'a> Judge<'a> {
             before,
             input,
             after: &after,
-            added_input: if let AnyInput::Added(input) = any { Some(input) } else { None },
-            added: &added,
             effects: &effects,
         };
 
         let mut changes = false;
         if effects.fatal.is_none() {
             let mut monitor = self.monitor();
-            let verdict = monitor.step_any(moment, any.clone(), &after, &effects, &added);
+            let verdict = monitor.step(moment, input.clone(), &after, &effects);
             changes = after != *before || effects.persist.is_some() || reported > 0;
             // A monitor remembers the votes that it has seen, so it is not reused after one.
             if !changes && verdict.is_ok() && !effects.send.iter().any(is_vote) {
@@ -295,16 +281,15 @@ impl<'a> Judge<'a> {
             outcome.findings.extend(shift.step(protocol, &step));
         }
 
+        outcome.witnesses = Witnesses::of(&step, changes);
         let mut next_disk = None;
         if changes {
-            outcome.witnesses = Witnesses::of(&step);
             let mut pending = disk.pending[reported..].to_vec();
             pending.extend(effects.persist.as_ref().map(|persist| persist.write.clone()));
             next_disk = Some(ServerDisk { reported: disk.recovered(reported), pending });
         }
 
         outcome.effects = effects;
-        outcome.added = added;
         next_disk.map(|disk| State { node: after, disk })
     }
 

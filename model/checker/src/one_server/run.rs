@@ -102,7 +102,6 @@ impl OneServerRun {
         let mut clauses = vec![describe_action(state, action)];
         clauses.extend(narrate::changes(&state.node, &next.node));
         clauses.extend(describe_effects(action, &outcome.effects));
-        clauses.extend(outcome.added.iter().map(|sent| sent.envelope.to_string()));
         self.push(clauses.join("; "), &next);
 
         let holds = self.keep_findings(outcome.findings, claims);
@@ -160,7 +159,6 @@ fn describe_action(state: &State, action: &Action) -> String {
             text
         }
         Action::Step(input) => narrate::input(input),
-        Action::Added(input) => input.to_string(),
         Action::Report(0) => "the disk repeats its last report".to_owned(),
         Action::Report(writes) => {
             format!("the disk reports {writes} of {}", counted(pending, "pending write"))

@@ -79,11 +79,21 @@ impl OneServerResult {
     /// What the server has done in none of the exhaustive checks among these.
     #[must_use]
     pub fn never_happened(results: &[OneServerResult]) -> Vec<&'static str> {
+        Self::witnesses_of(results).names(false)
+    }
+
+    /// The inputs and messages that the server has got in none of the exhaustive checks among these.
+    #[must_use]
+    pub fn never_given(results: &[OneServerResult]) -> Vec<String> {
+        Self::witnesses_of(results).never_given()
+    }
+
+    fn witnesses_of(results: &[OneServerResult]) -> Witnesses {
         let mut all = Witnesses::default();
         for result in results.iter().filter(|it| it.check.runs == 0) {
             all.add(result.witnesses);
         }
-        all.names(false)
+        all
     }
 
     /// Whether there are far more states than are pinned. Under a broken rule, there may be no end to them.

@@ -13,10 +13,9 @@ use quorate_spec::durable::Write;
 use quorate_spec::property::Claim;
 use quorate_spec::role::TRANSITIONS;
 use quorate_spec::{
-    AddedInput, AddedOutgoing, Body, Configuration, Durable, Duration, Effects, EntryId, Envelope,
-    Fatal, Index, Input, Instant, Lease, Message, Moment, Node, NodeId, Numbers, Outgoing, Params,
-    Persist, Proposed, Protocol, ReadAnswer, ReadView, Refusal, Rename, Renumber, Rules, Snapshot,
-    Term, Token, WriteId,
+    Body, Configuration, Durable, Duration, Effects, EntryId, Fatal, Index, Input, Instant, Lease,
+    Message, Moment, Node, NodeId, Numbers, Outgoing, Params, Persist, Proposed, Protocol,
+    ReadAnswer, ReadView, Refusal, Rename, Renumber, Rules, Snapshot, Term, Token, WriteId,
 };
 use quorate_testbed::draws::Draws;
 
@@ -85,19 +84,7 @@ impl Shift {
     ) -> Option<Finding> {
         let mut node = self.node(step.params, step.before);
         let mut effects = used_effects();
-        let input = match step.added_input {
-            Some(AddedInput::ReceiveWithoutSnapshot(it)) => {
-                let from = self.id(it.from);
-                let to = self.id(it.to);
-                let message = self.message(&it.message);
-                AddedInput::ReceiveWithoutSnapshot(Envelope { from, to, message }).into()
-            }
-            Some(added) => self.value(added.clone()).into(),
-            None => self.input(step.input).into(),
-        };
-
-        let mut added = protocol.step_any(&mut node, self.moment(step.draw), input, &mut effects);
-        added.sort();
+        protocol.step(&mut node, self.moment(step.draw), self.input(step.input), &mut effects);
 
         // A refusal names numbers only for people.
         let reasons = effects.refused.iter().map(discriminant);
@@ -105,9 +92,7 @@ impl Shift {
 
         effects.refused.clear();
         effects.send.sort_by_key(|sent| sent.to);
-        let same_effects = same_reasons
-            && added == self.added(step.added)
-            && effects == self.effects(step.effects);
+        let same_effects = same_reasons && effects == self.effects(step.effects);
         self.compare(protocol, node, step.after, same_effects)
     }
 
@@ -215,20 +200,10 @@ impl Shift {
         Outgoing { needs, to: self.id(sent.to), message: self.message(&sent.message) }
     }
 
-    /// The added messages, sorted.
-    fn added(self, sent: &[AddedOutgoing]) -> Vec<AddedOutgoing> {
-        let mut large = Vec::from_iter(sent.iter().map(|it| AddedOutgoing {
-            needs: WriteId(raised(it.needs.0, self.writes)),
-            envelope: self.value(it.envelope.clone()),
-        }));
-        large.sort();
-        large
-    }
-
     fn input(self, input: &Input) -> Input {
         let mut input = input.clone();
         match &mut input {
-            Input::Receive(envelope) => {
+            Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope) => {
                 envelope.from = self.id(envelope.from);
                 envelope.to = self.id(envelope.to);
                 envelope.message = self.message(&envelope.message);
@@ -236,9 +211,13 @@ impl Shift {
             Input::Persisted(id) => id.0 += self.writes,
             Input::ChangeMembers(target) => target.rename(&|id| self.id(id)),
             Input::SnapshotTaken { index } => *index = self.index(*index),
-            Input::SnapshotFailed { peer, index } => {
+            Input::SnapshotFailed { peer, index } | Input::SendSnapshot { to: peer, index } => {
                 *peer = self.id(*peer);
                 *index = self.index(*index);
+            }
+            Input::Committed { entry, term } => {
+                *entry = EntryId { term: self.term(entry.term), index: self.index(entry.index) };
+                *term = self.term(*term);
             }
             Input::TransferLeadership(to) => *to = self.id(*to),
             Input::Tick | Input::Propose { .. } | Input::Campaign | Input::Read(_) => {}

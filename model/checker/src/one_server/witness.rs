@@ -1,6 +1,6 @@
 //! Records what has happened in a one-server check, so that a pass shows what was at stake.
 
-use quorate_spec::{AddedInput, Body, Input};
+use quorate_spec::{Body, Input, Kind};
 
 use super::duties::ObservedStep;
 
@@ -49,37 +49,92 @@ const WITNESSES: [(&str, Happens); 19] = [
         it.effects.install.is_some() && it.before.unwritten().len() >= 2
     }),
     ("learns a commit from its driver", |it| {
-        matches!(it.added_input, Some(AddedInput::Committed { .. })) && it.effects.commit.is_some()
+        matches!(it.input, Input::Committed { .. }) && it.effects.commit.is_some()
     }),
     ("learns a commit and a term from a peer's snapshot", |it| {
-        matches!(it.added_input, Some(AddedInput::Receive(_)))
-            && it.effects.commit.is_some()
+        it.input.received().is_some_and(|it| {
+            matches!(it.message.body, Body::SnapshotCopy(_) | Body::SnapshotLost(_))
+        }) && it.effects.commit.is_some()
             && it.after.current_term() > it.before.current_term()
     }),
     ("takes entries without its snapshot", |it| {
-        matches!(it.added_input, Some(AddedInput::ReceiveWithoutSnapshot(_)))
-            && it.after.log() != it.before.log()
+        matches!(it.input, Input::ReceiveWithoutSnapshot(_)) && it.after.log() != it.before.log()
     }),
 ];
 
-/// A set of things that have happened: one bit for each entry of [`WITNESSES`].
+/// Lists the inputs. Some check must give each one to its server: generate it in `inputs.rs`, and state its
+/// effect in `duties`.
+macro_rules! inputs {
+    ($($name:ident),+) => {
+        const INPUTS: &[&str] = &[$(stringify!($name)),+];
+
+        /// The input's position in [`INPUTS`].
+        fn position(input: &Input) -> usize {
+            enum Position { $($name),+ }
+            match input {
+                $(Input::$name { .. } => Position::$name as usize,)+
+            }
+        }
+    };
+}
+
+inputs!(
+    Tick,
+    Receive,
+    Persisted,
+    Propose,
+    ChangeMembers,
+    SnapshotTaken,
+    SnapshotFailed,
+    Campaign,
+    TransferLeadership,
+    Read,
+    Committed,
+    ReceiveWithoutSnapshot,
+    SendSnapshot
+);
+
+/// A set of things that have happened. Each field has one bit for each entry of its list.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Witnesses(u32);
+pub(super) struct Witnesses {
+    /// See [`WITNESSES`].
+    deeds: u32,
+    /// See [`INPUTS`].
+    inputs: u32,
+    /// See [`Kind::ALL`].
+    messages: u32,
+}
 
 impl Witnesses {
-    pub(super) fn of(step: &ObservedStep) -> Witnesses {
-        let each = WITNESSES.iter().enumerate();
-        Witnesses(each.map(|(at, (_, happens))| u32::from(happens(step)) << at).sum())
+    /// A step that changes nothing shows only that its input has arrived.
+    pub(super) fn of(step: &ObservedStep, changes: bool) -> Witnesses {
+        let each = WITNESSES.iter().enumerate().filter(|_| changes);
+        let kind = step.input.received().map(|it| it.message.body.kind());
+        Witnesses {
+            deeds: each.map(|(at, (_, happens))| u32::from(happens(step)) << at).sum(),
+            inputs: 1 << position(step.input),
+            messages: kind.map_or(0, |kind| 1 << kind as u32),
+        }
+    }
+
+    /// The inputs and the kinds of messages that have never arrived.
+    pub(super) fn never_given(self) -> Vec<String> {
+        let inputs = INPUTS.iter().enumerate().filter(|(at, _)| self.inputs >> at & 1 == 0);
+        let messages = Kind::ALL.into_iter().filter(|kind| self.messages >> *kind as u32 & 1 == 0);
+        let inputs = inputs.map(|(_, name)| (*name).to_owned());
+        inputs.chain(messages.map(|kind| format!("{kind:?}"))).collect()
     }
 
     pub(super) fn add(&mut self, more: Witnesses) {
-        self.0 |= more.0;
+        self.deeds |= more.deeds;
+        self.inputs |= more.inputs;
+        self.messages |= more.messages;
     }
 
     /// What the server has done, or with `false` what it has never done.
     pub(super) fn names(self, happened: bool) -> Vec<&'static str> {
         let chosen =
-            WITNESSES.iter().enumerate().filter(|(at, _)| (self.0 >> at & 1 == 1) == happened);
+            WITNESSES.iter().enumerate().filter(|(at, _)| (self.deeds >> at & 1 == 1) == happened);
         chosen.map(|(_, (name, _))| *name).collect()
     }
 }

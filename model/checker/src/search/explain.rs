@@ -22,7 +22,7 @@ pub struct ActionMessages {
     pub sent: Vec<(Interned<Envelope>, Fate)>,
     /// The answers that clients get to their reads.
     pub reads: Vec<Event>,
-    /// The duties and added claims that fail in the action, in sentences.
+    /// The duties that fail in the action, in sentences.
     pub reasons: Vec<(Claim, String)>,
 }
 

@@ -184,7 +184,7 @@ pub fn trace(model: &SliceModel, trace: &Trace, claim: Claim) -> String {
     text
 }
 
-/// The duties and added claims of this claim that fail in the last step.
+/// The duties of this claim that fail in the last step.
 fn in_last_step(model: &SliceModel, trace: &Trace, claim: Claim) -> impl Iterator<Item = String> {
     let reasons = trace.steps.split_last().map(|((action, _), earlier)| {
         let before = earlier.last().map_or(&trace.initial, |(_, state)| state);

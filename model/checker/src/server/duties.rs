@@ -344,7 +344,7 @@ fn gives_promise(
 
 /// A server grants a pre-vote only to a candidate whose log is at least as up to date (thesis §9.6).
 fn compares_logs(before: &Node, input: &Input, effects: &Effects, breaches: &mut Breaches) {
-    let Input::Receive(envelope) = input else { return };
+    let Some(envelope) = input.received() else { return };
     let Body::PreVote { last, .. } = envelope.message.body else { return };
 
     let grants =

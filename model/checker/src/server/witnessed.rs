@@ -55,7 +55,7 @@ fn in_message(coverage: &Coverage, before: &Node, envelope: &Envelope, effects: 
     let lacks = |last: &EntryId| term >= current && last.index < before.commit_index();
     let outdated = effects.refused.iter().any(|it| matches!(it, Refusal::LogNotUpToDate { .. }));
     match &envelope.message.body {
-        body @ Body::PreVote { last, .. } if !body.is_inquiry() => record(
+        Body::PreVote { last, .. } => record(
             coverage,
             [
                 (Witness::PreVoteGranted, effects.refused.is_empty()),

@@ -34,5 +34,6 @@ fn condition<M: Judged>(claim: Claim) -> fn(&M, &M::State) -> bool {
         DurableIndexSound JointQuorum OneConfigInFlight ConfigFollowsLog QuorumIntersection
         NonDisruption StableLeader ElectionProgress NoDeadlock CommitProgress ReplicationProgress SnapshotProgress ReconfigCompletes
         LinearizableRead LeaseExclusive PublishedInTime ConfirmationSound ReadProgress TransferProgress Refines
+        AddedTermPersisted KnownCommitSilent KnownCommitInTerm LostSnapshotSilent CopyCommitted
     }
 }

@@ -36,6 +36,9 @@ pub fn witnesses(claim: Claim) -> &'static [Witness] {
         ElectionSafety | VoteOncePerTerm | VoteStable => &[RivalCandidates],
         VoteDurability | MessageTermPersisted => &[VoteHeldBack],
         TermMonotonic => &[OldTermArrives],
+        // No slice has these claims.
+        AddedTermPersisted | KnownCommitSilent | KnownCommitInTerm | LostSnapshotSilent
+        | CopyCommitted => &[],
         VoteSound => &[OutdatedCandidate],
         RestartIsFollower => &[LeaderRestarts],
         StateTransitions | NoDeadlock | ElectionProgress => &[Elected],

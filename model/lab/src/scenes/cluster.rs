@@ -190,7 +190,7 @@ impl<'a> LaneCluster<'a> {
         let moment = Moment { now: host.clock.now(now), draw };
 
         let mut effects = Effects::default();
-        let step = host.server.step(&self.protocol, moment, input.clone(), &mut effects);
+        let step = host.server.step(&self.protocol, moment, &input, &mut effects);
         self.observe(id, &input, &step, &effects);
         self.perform(id, effects);
     }
@@ -415,7 +415,10 @@ impl<'a> LaneCluster<'a> {
     fn note_behind(&mut self, input: &Input, effects: &Effects) {
         let Input::Receive(Envelope { from, message, .. }) = input else { return };
         let behind = |refusal: &Refusal| matches!(refusal, Refusal::LogNotUpToDate { .. });
-        let asks = matches!(message.body, Body::RequestVote { .. } | Body::PreVote { .. });
+        let asks = matches!(
+            message.body,
+            Body::RequestVote { .. } | Body::PreVote { .. } | Body::RemovalInquiry
+        );
         if asks && effects.refused.iter().any(behind) {
             let event = ServerEvent { at: self.page_time(), server: from.0, term: message.term.0 };
             self.recorder.record.behind.push(event);

@@ -133,7 +133,8 @@ fn granted_vote(input: &Input, node: &Node, effects: &Effects) -> Option<Remark>
             let place = SpecFunction::of_message(Kind::RequestVote);
             Some((Tone::Quiet, format!("n{id} votes for n{from} in term {term}."), place))
         }
-        Body::PreVoteReply { granted: true, .. } => {
+        Body::PreVoteReply { granted: true, .. }
+        | Body::RemovalInquiryReply { granted: true, .. } => {
             let why =
                 if node.leader().is_none() { ", because it hears no leader either" } else { "" };
             let place = SpecFunction::of_message(Kind::PreVote);
@@ -147,7 +148,9 @@ fn refused(input: &Input, node: &Node, effects: &Effects) -> Option<Remark> {
     let id = node.id();
     match input {
         Input::Receive(Envelope { from, message, .. }) => {
-            let kind = message.body.kind();
+            // The rules judge an inquiry as a pre-vote.
+            let is_inquiry = message.body == Body::RemovalInquiry;
+            let kind = if is_inquiry { Kind::PreVote } else { message.body.kind() };
             if !matches!(kind, Kind::PreVote | Kind::RequestVote) {
                 return None;
             }
@@ -221,12 +224,17 @@ fn configuration(configuration: &Configuration) -> String {
 #[must_use]
 pub fn message(envelope: &Envelope) -> (&'static str, String) {
     let Envelope { from, to, message } = envelope;
+    let is_granted = matches!(message.body, Body::RemovalInquiryReply { granted: true, .. });
     let sign = match message.body.kind() {
-        Kind::PreVote => "ask",
+        Kind::PreVote | Kind::RemovalInquiry | Kind::SnapshotLost => "ask",
         Kind::PreVoteGrant | Kind::VoteGrant => "yes",
-        Kind::PreVoteRejection | Kind::VoteRejection | Kind::AppendStale => "no",
+        Kind::RemovalInquiryReply if is_granted => "yes",
+        Kind::PreVoteRejection
+        | Kind::VoteRejection
+        | Kind::AppendStale
+        | Kind::RemovalInquiryReply => "no",
         Kind::RequestVote => "vote",
-        Kind::AppendEntries | Kind::InstallSnapshot => "entries",
+        Kind::AppendEntries | Kind::InstallSnapshot | Kind::SnapshotCopy => "entries",
         Kind::AppendAccepted | Kind::AppendConflict | Kind::ReadIndexReply => "ok",
         Kind::TimeoutNow => "lead",
         Kind::ReadIndex => "read",

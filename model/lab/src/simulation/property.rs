@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_spec::property::entry::Need;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_spec::{Configuration, Duration, NodeId, Params};
 use quorate_testbed::rules::guards::Guards;
@@ -185,7 +186,8 @@ impl Setup {
             Claim::StableLeader | Claim::ElectionProgress => false,
             // Only the search of a whole graph decides these claims, from each of its states.
             Claim::CommitProgress | Claim::ReplicationProgress | Claim::SnapshotProgress => false,
-            _ => true,
+            // No random run loses a snapshot.
+            _ => !claim.entry().needs.contains(&Need::Repairs),
         };
         ClaimSet::of(&Vec::from_iter(Claim::ALL.into_iter().filter(decided)))
     }

@@ -150,7 +150,7 @@ impl ServerOperation<'_> {
 
     /// Takes one step of the protocol, and performs its effects in order.
     fn step(&mut self, input: Input) {
-        let step = self.server.step(self.protocol, self.moment, input, &mut self.effects);
+        let step = self.server.step(self.protocol, self.moment, &input, &mut self.effects);
         let CheckedStep { before, mut events, broken, .. } = step;
 
         self.found.claims(broken);

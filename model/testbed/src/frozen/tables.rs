@@ -35,6 +35,13 @@ choice!(Body {
     7 TimeoutNow,
     8 ReadIndex { token },
     9 ReadIndexReply { token, index },
+    10 SnapshotCopy(snapshot),
+    11 SnapshotLost(entry),
+} except {
+    // Saved runs know an inquiry and its reply as a pre-vote without a round.
+    Body::RemovalInquiry => Body::PreVote { last: EntryId::ZERO, round: Instant(u64::MAX) },
+    &Body::RemovalInquiryReply { asked_in, granted } =>
+        Body::PreVoteReply { asked_in, round: Instant(u64::MAX), granted },
 });
 choice!(AppendOutcome {
     0 Accepted { match_index },
@@ -182,6 +189,10 @@ choice!(Kind {
     11 TimeoutNow,
     12 ReadIndex,
     13 ReadIndexReply,
+    14 RemovalInquiry,
+    15 RemovalInquiryReply,
+    16 SnapshotCopy,
+    17 SnapshotLost,
 });
 choice!(Result<(), Refusal> {
     0 Ok(nothing),

@@ -195,9 +195,12 @@ impl Coverage {
             let (from, to, cause) = TRANSITIONS[i];
             format!("{from} to {to} by {cause}")
         };
+        // No slice loses a snapshot. The one-server checks and the actor model have these messages.
+        let repairs = [Kind::SnapshotCopy, Kind::SnapshotLost];
+        let kinds = Kind::ALL.into_iter().filter(|kind| !repairs.contains(kind));
         [
             ("actions", left(ACTION_KINDS, &self.actions(), str::to_owned)),
-            ("messages", left(Kind::ALL, &self.kinds(), |kind| format!("{kind:?}"))),
+            ("messages", left(kinds, &self.kinds(), |kind| format!("{kind:?}"))),
             ("changes of role", left(0..TRANSITIONS.len(), &self.transitions(), change)),
             ("witnesses", left(Witness::ALL, &self.witnesses(), |it| format!("{it:?}"))),
             ("outcomes of guards", self.missing_guard_outcomes()),

@@ -4,8 +4,8 @@
 use quorate_spec::rules::{Pledge, Unwritten};
 use quorate_spec::small::Set;
 use quorate_spec::{
-    Configuration, Duration, EntryId, HardState, Index, Instant, Kind, NodeId, Refusal, Rules,
-    Sound, Target, Term, WriteId,
+    Body, Configuration, Duration, EntryId, HardState, Index, Input, Instant, Kind, Log, NodeId,
+    Refusal, Rules, Sound, Target, Term, WriteId,
 };
 
 use crate::frozen::{self, Frozen};
@@ -135,6 +135,22 @@ macro_rules! quorum {
     };
 }
 
+/// A rule for a lost snapshot. No slice has one, so these rules have no row in the table of guards.
+macro_rules! repair {
+    ($name:ident($($arg:ident: $type:ty),*) -> $result:ty) => {
+        fn $name(&self $(, $arg: $type)*) -> $result {
+            match &self.own {
+                // Saved runs are of slices, so none has an answer of these rules.
+                Some(own) => {
+                    let name = stringify!($name);
+                    own.answer(Some(name), &|| name.to_owned(), &|rules| rules.$name($($arg),*))
+                }
+                None => Sound.$name($($arg),*),
+            }
+        }
+    };
+}
+
 /// The table of guards. Each row begins with the guard's signature, as in the specification, and
 /// says which outcomes count as granted, for coverage. Below it stands what each mutant does
 /// instead. A mutant with a condition keeps the sound rule wherever the condition is false.
@@ -171,6 +187,10 @@ macro_rules! guards {
         impl Rules for Guards {
             quorum!(is_election_quorum, election);
             quorum!(is_commit_quorum, commit);
+            repair!(takes_without_snapshot(input: &Input) -> bool);
+            repair!(says_without_snapshot(body: &Body) -> Body);
+            repair!(replaces_lost_snapshot(log: &Log, last: EntryId) -> bool);
+            repair!(may_apply_for_peer(log: &Log, lost: EntryId) -> bool);
 
             $(fn $name(&self $(, $arg: $type)*) -> $result {
                 let $out = match self.mutation {

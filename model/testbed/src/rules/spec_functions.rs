@@ -48,7 +48,7 @@ impl SpecFunction {
     #[must_use]
     pub fn of_message(kind: Kind) -> SpecFunction {
         match kind {
-            Kind::PreVote => place(PRE_VOTE, "on_pre_vote"),
+            Kind::PreVote | Kind::RemovalInquiry => place(PRE_VOTE, "on_pre_vote"),
             Kind::PreVoteGrant | Kind::PreVoteRejection => place(PRE_VOTE, "on_pre_vote_reply"),
             Kind::RequestVote => place(REQUEST_VOTE, "on_request_vote"),
             Kind::VoteGrant | Kind::VoteRejection => place(REQUEST_VOTE, "on_vote_reply"),
@@ -60,6 +60,10 @@ impl SpecFunction {
             Kind::TimeoutNow => place(TRANSFER, "on_timeout_now"),
             Kind::ReadIndex => place(READ, "on_read_index"),
             Kind::ReadIndexReply => place(READ, "on_read_index_reply"),
+            Kind::RemovalInquiryReply => place(TERM, "receive"),
+            Kind::SnapshotCopy | Kind::SnapshotLost => {
+                place("spec/src/transition/lost_snapshot.rs", "learn_commit")
+            }
         }
     }
 

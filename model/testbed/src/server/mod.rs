@@ -14,17 +14,15 @@ use std::fmt;
 
 use quorate_spec::durable::Write;
 use quorate_spec::property::history::{Event, answered, asked, events};
-use quorate_spec::property::reads::published_in_time;
 use quorate_spec::property::refines::{may_request, may_serve, restarts_at};
 use quorate_spec::property::release::{SentVote, broken_by_release, vote_in};
 use quorate_spec::property::restart::{durable_index_sound, restart_recovers};
 use quorate_spec::property::step::{broken_by_effects, broken_by_restart};
-use quorate_spec::property::{AddedClaim, Claim, ClaimSet, TakenStep};
+use quorate_spec::property::{Claim, ClaimSet, TakenStep};
 use quorate_spec::role::Pace;
 use quorate_spec::{
-    AddedOutgoing, AnyInput, Durable, Effects, Envelope, Gate, Index, Instant, Limit, Message,
-    Moment, Node, NodeId, Numbers, Outgoing, Params, Protocol, Rename, Renumber, Role, Rules,
-    Sound, WriteId,
+    Durable, Effects, Envelope, Gate, Index, Input, Instant, Limit, Message, Moment, Node, NodeId,
+    Numbers, Outgoing, Params, Protocol, Rename, Renumber, Role, Rules, Sound, WriteId,
 };
 
 /// The current time on every node's clock between two operations. Each operation moves the clock's
@@ -124,30 +122,24 @@ impl Server {
         &mut self,
         protocol: &Protocol<impl Rules>,
         moment: Moment,
-        input: impl Into<AnyInput>,
+        input: &Input,
         effects: &mut Effects,
     ) -> CheckedStep {
         let before = self.node.clone();
         let view = protocol.read_view(&self.node);
-        let input = &input.into();
-        let added = protocol.step_any(&mut self.node, moment, input.clone(), effects);
+        protocol.step(&mut self.node, moment, input.clone(), effects);
 
         let after = &self.node;
-        let params = &protocol.params;
-        let taken =
-            TakenStep { now: moment.now, before: &before, input, after, effects, added: &added };
-        let finding = taken.judge(params);
-        let mut broken = finding.claims.union(broken_by_effects(effects));
+        let taken = TakenStep { now: moment.now, before: &before, view, input, after, effects };
+        let mut broken = taken.judge(&protocol.params).claims.union(broken_by_effects(effects));
+        // The judgement does not call the protocol, so it cannot tell whether the lease has changed.
+        let published = effects.publish.unwrap_or(view);
+        broken.require(Claim::PublishedInTime, published == protocol.read_view(after));
 
-        let new_view = protocol.read_view(after);
-        broken.require(Claim::PublishedInTime, published_in_time(view, new_view, effects));
-        broken.require(Claim::Refines, may_serve(params, after, new_view).is_ok());
-
-        let mut happened: Vec<Event> =
-            asked(after.id(), &input.base(), effects).into_iter().collect();
+        let mut happened: Vec<Event> = asked(after.id(), input, effects).into_iter().collect();
         happened.extend(events(&before, after));
         happened.extend(answered(after.id(), effects));
-        CheckedStep { events: happened, before, broken, added_claim: finding.added, added }
+        CheckedStep { events: happened, before, broken }
     }
 
     /// Performs the effects of a step on disk and network, in order.
@@ -264,10 +256,6 @@ pub struct CheckedStep {
     pub events: Vec<Event>,
     /// The claims that the step violated.
     pub broken: ClaimSet,
-    /// The added claim behind one of these.
-    pub added_claim: Option<AddedClaim>,
-    /// The added messages. [`Server::perform`] does not send them, as to a peer of an older release.
-    pub added: Vec<AddedOutgoing>,
 }
 
 /// What a server sends.

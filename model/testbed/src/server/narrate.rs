@@ -3,32 +3,17 @@
 
 use std::fmt::Display;
 
-use quorate_spec::property::AddedClaim;
 use quorate_spec::small::Set;
 use quorate_spec::{
-    AddedBody, AnyInput, AppendOutcome, Body, Configuration, EntryId, Envelope, Index, Input, Log,
-    MessageView, Node, NodeId, Role, Snapshot,
+    AppendOutcome, Body, Configuration, EntryId, Envelope, Index, Input, Log, Node, NodeId, Role,
+    Snapshot,
 };
 
 /// The content of a message in a clause, without its sender and receiver.
 #[must_use]
 pub fn message(envelope: &Envelope) -> String {
     let term = envelope.message.term;
-    match envelope.message.view() {
-        MessageView::Base(body) => base_message(envelope, body),
-        MessageView::Added(AddedBody::RemovalInquiry) => {
-            format!("\"was I removed?\", in term {term}")
-        }
-        MessageView::Added(AddedBody::RemovalInquiryReply { .. }) => {
-            format!("a reply that a learner ignores, in term {term}")
-        }
-        MessageView::Added(other) => format!("{other:?}, in term {term}"),
-    }
-}
-
-fn base_message(envelope: &Envelope, body: &Body) -> String {
-    let term = envelope.message.term;
-    match body {
+    match &envelope.message.body {
         Body::PreVote { last, .. } => {
             format!("PreVote in term {term}, log up to {last:?}")
         }
@@ -84,6 +69,18 @@ fn base_message(envelope: &Envelope, body: &Body) -> String {
         Body::ReadIndexReply { token, index } => {
             format!("\"your read {token} is served at {index}\"")
         }
+        Body::RemovalInquiry => format!("\"was I removed?\", in term {term}"),
+        Body::RemovalInquiryReply { .. } => {
+            format!("a reply that a learner ignores, in term {term}")
+        }
+        Body::SnapshotCopy(Snapshot { last, configuration }) => {
+            format!(
+                "a copy of a snapshot up to {last:?}, members {configuration:?}, in term {term}"
+            )
+        }
+        Body::SnapshotLost(last) => {
+            format!("\"my snapshot up to {last:?} is lost\", in term {term}")
+        }
     }
 }
 
@@ -101,22 +98,16 @@ pub fn input(input: &Input) -> String {
         Input::Campaign => "an operator asks for an election".to_owned(),
         Input::TransferLeadership(to) => format!("an operator asks for a transfer to n{to}"),
         Input::Read(_) => "a client reads".to_owned(),
+        Input::Committed { entry, term } => {
+            format!("the driver knows that {entry:?} was committed by term {term}")
+        }
+        Input::ReceiveWithoutSnapshot(envelope @ Envelope { from, to, .. }) => {
+            format!("n{to} lacks its snapshot, and n{from} sends it {}", message(envelope))
+        }
+        Input::SendSnapshot { to, index } => {
+            format!("the driver has a snapshot up to entry {index} for n{to}")
+        }
     }
-}
-
-/// The same for any input.
-#[must_use]
-pub fn any_input(any: &AnyInput) -> String {
-    match any {
-        AnyInput::Base(base) => input(base),
-        AnyInput::Added(added) => added.to_string(),
-    }
-}
-
-/// Says that an added claim fails, after the claim that it is part of.
-#[must_use]
-pub fn added_claim(claim: AddedClaim) -> String {
-    format!("Its part {claim} fails: {}", claim.sentence())
 }
 
 /// A sentence about a message that leaves its sender.
@@ -124,15 +115,8 @@ pub fn added_claim(claim: AddedClaim) -> String {
 pub fn sending(envelope: &Envelope) -> String {
     let Envelope { from, to, message: said } = envelope;
     let term = said.term;
-    let body = match said.view() {
-        MessageView::Base(body) => body,
-        MessageView::Added(AddedBody::RemovalInquiry) => {
-            return format!("n{from} asks n{to} whether it was removed");
-        }
-        MessageView::Added(_) => return format!("n{from} sends n{to} {}", message(envelope)),
-    };
 
-    match body {
+    match &said.body {
         Body::PreVote { .. } => format!("n{from} asks n{to} for a pre-vote"),
         Body::PreVoteReply { granted: true, .. } => {
             format!("n{from} would vote for n{to}")
@@ -145,7 +129,12 @@ pub fn sending(envelope: &Envelope) -> String {
         Body::RequestVoteReply { granted: false } => {
             format!("n{from} refuses n{to} its vote in term {term}")
         }
-        Body::AppendEntries { .. } | Body::InstallSnapshot { .. } => {
+        Body::RemovalInquiry => format!("n{from} asks n{to} whether it was removed"),
+        Body::AppendEntries { .. }
+        | Body::InstallSnapshot { .. }
+        | Body::RemovalInquiryReply { .. }
+        | Body::SnapshotCopy(_)
+        | Body::SnapshotLost(_) => {
             format!("n{from} sends n{to} {}", message(envelope))
         }
         Body::AppendEntriesReply(AppendOutcome::Stale) => {

@@ -26,7 +26,7 @@ pub(super) fn refines(
     after: &Node,
     effects: &Effects,
 ) -> Result<(), Broken> {
-    let received = if let Input::Receive(envelope) = input { Some(envelope) } else { None };
+    let received = input.received();
     require("promise_on_term_change", promise_kept(before, after))?;
     votes(!params.stickiness || now >= before.promised_until(), before, received, after)?;
 

@@ -23,9 +23,9 @@ pub(super) fn refines(
         return Ok(());
     }
 
-    let received = if let Input::Receive(envelope) = input { Some(envelope) } else { None };
+    let received = input.received();
     let body = received.map(|envelope| &envelope.message.body);
-    if matches!(body, Some(Body::PreVote { .. })) {
+    if matches!(body, Some(Body::PreVote { .. } | Body::RemovalInquiry)) {
         // The request is the step `pre_vote` or no step. Neither changes a term or a promise.
         require("adopts_term", before.current_term() == after.current_term())?;
         require("promise_on_pre_vote", before.promised_until() == after.promised_until())?;
@@ -61,13 +61,12 @@ pub(super) fn refines(
     require("tally_pre_votes", has_both_majorities(before.log().configuration(), backs))
 }
 
-/// A request for a pre-vote names a round that has begun. A learner's inquiry names none.
+/// A request for a pre-vote names a round that has begun.
 pub(super) fn may_ask(sender: &Node, request: &Outgoing) -> Result<(), Broken> {
-    let body = &request.message.body;
-    let Body::PreVote { round, .. } = body else { return Ok(()) };
+    let Body::PreVote { round, .. } = &request.message.body else { return Ok(()) };
     let is_present = request.message.term == sender.current_term()
         && round_of(sender).is_some_and(|it| it.round == *round);
-    require("counts_pre_vote", is_present || body.is_inquiry())
+    require("counts_pre_vote", is_present)
 }
 
 /// The guards of the step `pre_vote`. Without the promise, `polling` is false and they do not apply.

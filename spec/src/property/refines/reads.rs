@@ -105,7 +105,7 @@ fn has_arrived(
         return *input == Input::Read(token) || forwards.find(|it| it.token == token).is_some();
     };
 
-    let Input::Receive(envelope) = input else { return false };
+    let Some(envelope) = input.received() else { return false };
     envelope.from == asker && envelope.message.body == Body::ReadIndex { token }
 }
 
@@ -129,7 +129,7 @@ fn answers(effects: &Effects) -> impl Iterator<Item = (Token, Option<NodeId>, In
 
 /// The answer that this input brings from a leader.
 fn told(input: &Input) -> Option<(Token, Index)> {
-    let Input::Receive(Envelope { message, .. }) = input else { return None };
+    let Some(Envelope { message, .. }) = input.received() else { return None };
     told_in(&message.body)
 }
 

@@ -3,8 +3,8 @@
 //! The patterns name every field, so a new field or message does not compile until it is falsified here.
 
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedOutgoing, AppendOutcome, Body, Configuration, Entries, EntryId,
-    Index, Instant, Node, NodeId, Proposed, RoleName, Snapshot, Target, Term, Token,
+    AppendOutcome, Body, Configuration, Entries, EntryId, Index, Instant, Node, NodeId, Proposed,
+    RoleName, Snapshot, Target, Term, Token,
 };
 
 use crate::common::*;
@@ -196,6 +196,16 @@ pub(super) fn of_body(body: &Body, to: NodeId, sender: &Node) -> Lies<Body> {
             lie("index lower", Body::ReadIndexReply { token, index: index.previous() }),
             lie("index beyond", Body::ReadIndexReply { token, index: beyond }),
         ],
+        Body::RemovalInquiry => Vec::new(),
+        Body::RemovalInquiryReply { asked_in, granted } => {
+            vec![lie("granted", Body::RemovalInquiryReply { asked_in, granted: !granted })]
+        }
+        Body::SnapshotCopy(copy) => {
+            let mut lies = within("snapshot", of_snapshot(&copy, sender), Body::SnapshotCopy);
+            lies.extend(within("as lost", of_entry(copy.last, sender), Body::SnapshotLost));
+            lies
+        }
+        Body::SnapshotLost(last) => within("last", of_entry(last, sender), Body::SnapshotLost),
     }
 }
 
@@ -238,28 +248,6 @@ pub(super) fn of_role(sender: &Node) -> Lies<Body> {
         lies.push(lie("RequestVote", request_vote(log.last())));
     }
     lies
-}
-
-pub(super) fn of_added(sent: &AddedOutgoing, sender: &Node) -> Lies<AddedOutgoing> {
-    let AddedOutgoing { needs, envelope } = sent;
-    let AddedEnvelope { from: _, to: _, term, body } = envelope;
-    let AddedBody::SnapshotCopy(copy) = body else { panic!("falsify {body:?} here") };
-    let same = || envelope.clone();
-
-    let mut lies = vec![
-        lie("from", AddedEnvelope { from: n(STRANGER), ..same() }),
-        lie("to", AddedEnvelope { to: n(STRANGER), ..same() }),
-    ];
-    lies.extend(within("term", of_term(*term), |term| AddedEnvelope { term, ..same() }));
-    lies.extend(within("snapshot", of_snapshot(copy, sender), |it| AddedEnvelope {
-        body: AddedBody::SnapshotCopy(it),
-        ..same()
-    }));
-    lies.extend(within("as lost", of_entry(copy.last, sender), |it| AddedEnvelope {
-        body: AddedBody::SnapshotLost(it),
-        ..same()
-    }));
-    within("Copy", lies, |envelope| AddedOutgoing { needs: *needs, envelope })
 }
 
 pub(super) fn of_install(install: Option<&Snapshot>, server: &Node) -> Lies<Option<Snapshot>> {

@@ -9,14 +9,11 @@ use std::collections::BTreeMap;
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::monitor::Monitor;
 use quorate_spec::{
-    AddedOutgoing, AnyInput, Effects, Instant, Kind, Message, Moment, Node, Outgoing, Stamp,
-    WriteId,
+    Effects, Input, Instant, Kind, Message, Moment, Node, Outgoing, Stamp, WriteId,
 };
 use quorate_test_seed::chosen_seed_or;
 
-use self::lies::{
-    Lies, STRANGER, lie, of_added, of_body, of_install, of_proposal, of_role, of_term, within,
-};
+use self::lies::{Lies, STRANGER, lie, of_body, of_install, of_proposal, of_role, of_term, within};
 use self::writes::{of_node, of_persist};
 use crate::common::script::{Move, Start, Turn};
 use crate::common::*;
@@ -31,13 +28,14 @@ const NOT_NEEDED: &[(&[&str], &str)] = &[
             "InstallSnapshot to",
             "TimeoutNow to",
             "ReadIndex to",
-            "Copy to",
+            "SnapshotCopy to",
+            "RemovalInquiry to",
         ],
         "the proof lets any server receive any request",
     ),
     (
-        &["Copy from"],
-        "the receiver trusts the last entry of a copy, and does not rely on who has sent that copy",
+        &["RemovalInquiryReply to", "RemovalInquiryReply stamp", "RemovalInquiryReply granted"],
+        "a learner ignores this reply",
     ),
     (
         &[
@@ -56,7 +54,7 @@ const NOT_NEEDED: &[(&[&str], &str)] = &[
         &["VoteGrant stamp", "PreVoteGrant stamp", "ReadIndexReply stamp"],
         "only a reply to entries or to a snapshot confirms a stamp",
     ),
-    (&["TimeoutNow stamp"], "no reply repeats this stamp"),
+    (&["TimeoutNow stamp", "SnapshotCopy stamp"], "no reply repeats this stamp"),
     (
         &["PreVote last", "PreVoteRejection granted"],
         "the step `pre_vote` asks only for the end of the promise, which the monitor checks",
@@ -105,10 +103,9 @@ fn of_message(sent: &Outgoing, step: &Step) -> Lies<Outgoing> {
 struct Step {
     moment: Moment,
     before: Node,
-    input: Option<AnyInput>,
+    input: Option<Input>,
     after: Node,
     effects: Effects,
-    added: Vec<AddedOutgoing>,
 }
 
 impl Step {
@@ -118,8 +115,7 @@ impl Step {
         let mut effects = Effects::default();
 
         let input = match chosen {
-            Move::Input(input) => Some(input.into()),
-            Move::Added(input) => Some(input.into()),
+            Move::Input(input) => Some(input),
             Move::Poll(peer, limit) => {
                 effects.send.extend(server.protocol.poll_transmit(
                     &mut server.node,
@@ -135,15 +131,16 @@ impl Step {
             }
         };
 
-        let step = |input| server.protocol.step_any(&mut server.node, moment, input, &mut effects);
-        let added = input.clone().map(step).unwrap_or_default();
-        Step { moment, before, input, after: server.node.clone(), effects, added }
+        if let Some(input) = input.clone() {
+            server.protocol.step(&mut server.node, moment, input, &mut effects);
+        }
+        Step { moment, before, input, after: server.node.clone(), effects }
     }
 
     fn is_accepted_by(&self, monitor: &mut Monitor) -> bool {
-        let Step { moment, after, effects, added, .. } = self;
+        let Step { moment, after, effects, .. } = self;
         match self.input.clone() {
-            Some(input) => monitor.step_any(*moment, input, after, effects, added).is_ok(),
+            Some(input) => monitor.step(*moment, input, after, effects).is_ok(),
             None => monitor.poll(moment.now, after, effects.send.first()).is_ok(),
         }
     }
@@ -165,11 +162,6 @@ impl Step {
                 of_message(sent, self).into_iter().filter(|(name, _)| is_false(name))
             {
                 lies.push((name, changed(&|it| it.effects.send[at] = other.clone())));
-            }
-        }
-        for (at, sent) in self.added.iter().enumerate() {
-            for (name, other) in of_added(sent, &self.after) {
-                lies.push((name, changed(&|it| it.added[at] = other.clone())));
             }
         }
 
@@ -261,14 +253,17 @@ fn prop_the_monitor_rejects_each_false_field_that_the_proof_needs() {
 fn each_kind_of_message_is_falsified_and_each_listed_field_is_really_ignored() {
     let tried = falsify(USUAL_SEED);
 
-    let kinds = Kind::ALL.map(|kind| format!("{kind:?} term"));
+    // No step sends a SnapshotLost, so a copy is falsified into one.
+    let sent = Kind::ALL.into_iter().filter(|kind| *kind != Kind::SnapshotLost);
+    let kinds = Vec::from_iter(sent.map(|kind| format!("{kind:?} term")));
     let rare = [
         "AppendEntries entries configuration outgoing left out",
         "AppendEntries entries run left out",
         "AppendEntries prev index compacted",
         "InstallSnapshot snapshot configuration outgoing left out",
         "InstallSnapshot snapshot uncommitted",
-        "Copy snapshot configuration",
+        "SnapshotCopy snapshot configuration",
+        "SnapshotCopy as lost",
         "install left out",
         "proposed left out",
         "write id",

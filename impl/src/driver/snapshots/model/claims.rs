@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quorate_spec::role::Progress;
-use quorate_spec::{AddedInput, AnyInput, Effects, Index, Input, Kind, NodeId, Term};
+use quorate_spec::{Effects, Index, Input, Kind, NodeId, Term};
 
 use super::member::{File, Member, NOW};
 use crate::driver::snapshots::{Lack, SnapshotAction, SnapshotEvent};
@@ -85,23 +85,23 @@ impl Member {
         }
     }
 
-    fn judge_input(&mut self, input: &AnyInput, snapshot: Option<(Index, File)>) {
+    fn judge_input(&mut self, input: &Input, snapshot: Option<(Index, File)>) {
         match *input {
-            AnyInput::Base(Input::SnapshotTaken { index }) => {
+            Input::SnapshotTaken { index } => {
                 let is_there = self.files.get(&index).is_some_and(|it| *it <= File::Rotten);
                 self.require("CutsAtDurableSnapshot", is_there);
                 self.require("KeepsLogForFollowers", self.must_cut() || !self.surely_needs(index));
             }
-            AnyInput::Base(Input::SnapshotFailed { peer, .. }) => {
+            Input::SnapshotFailed { peer, .. } => {
                 self.require("LetsTransfersRun", self.running(peer).is_none());
             }
-            AnyInput::Base(Input::TransferLeadership(to)) => {
+            Input::TransferLeadership(to) => {
                 let is_fit =
                     self.active().any(|(id, it)| id == to && it.match_index >= self.base());
                 let helps = is_fit && !self.observed.requests.contains_key(&to);
                 self.require("HandsOverIfItHelps", helps && self.observed.failures > 1);
             }
-            AnyInput::Added(AddedInput::SendSnapshot { to, index }) => {
+            Input::SendSnapshot { to, index } => {
                 let reaches = |it: &Lack| {
                     it.lost.index <= index && (self.node.is_leader() || index <= it.last)
                 };

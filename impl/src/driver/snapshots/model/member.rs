@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, AnyInput, Body, Durable, Duration, Effects, Envelope,
-    Index, Input, Instant, Message, MessageView, Moment, Node, NodeId, Params, Protocol, Sound,
-    lost_snapshot,
+    Body, Durable, Duration, Effects, Envelope, Index, Input, Instant, Message, Moment, Node,
+    NodeId, Params, Protocol, Sound,
 };
 
 use super::claims::Observed;
@@ -204,7 +203,7 @@ impl Member {
             SnapshotAction::Take { needs_data } => self.take(needs_data),
             SnapshotAction::SendStored(to) => {
                 let index = self.base();
-                let effects = self.step(AddedInput::SendSnapshot { to, index }, NOW);
+                let effects = self.step(Input::SendSnapshot { to, index }, NOW);
                 self.require("StepsAreTaken", effects.refused.is_empty());
                 let is_readable = self.files.get(&index) == Some(&File::Data);
                 self.sending.entry(to).and_modify(|sent| sent.is_readable = is_readable);
@@ -224,20 +223,15 @@ impl Member {
     }
 
     /// Takes a step of the protocol. A write to the log is durable at once.
-    pub(super) fn step(&mut self, input: impl Into<AnyInput>, now: Instant) -> Effects {
+    pub(super) fn step(&mut self, input: Input, now: Instant) -> Effects {
         let mut effects = Effects::default();
-        let Some(input) = self.snapshots.admit(input.into()) else { return effects };
-        let added = PROTOCOL.step_any(&mut self.node, Moment { now, draw: 0 }, input, &mut effects);
+        let Some(input) = self.snapshots.admit(input) else { return effects };
+        PROTOCOL.step(&mut self.node, Moment { now, draw: 0 }, input, &mut effects);
         self.judge_effects(&effects);
         if let Some(last) = effects.install.as_ref().map(|it| it.last.index) {
             self.tell(SnapshotEvent::Installed(last));
             self.keeping.push((last, File::Data));
             self.restore(last);
-        }
-        for AddedEnvelope { to, term, body, .. } in added.into_iter().map(|it| it.envelope) {
-            if let AddedBody::SnapshotCopy(copy) = body {
-                self.send(to, Message { term, ..lost_snapshot::copy(copy) }, true);
-            }
         }
         effects.send.retain(|it| !self.send(it.to, it.message.clone(), true));
         if let Some(persist) = &effects.persist {
@@ -249,7 +243,7 @@ impl Member {
 
     /// Begins a transfer. Returns false for a message without a snapshot.
     pub(super) fn send(&mut self, to: NodeId, message: Message, is_readable: bool) -> bool {
-        let Body::InstallSnapshot { snapshot } = &message.body else { return false };
+        let Some(snapshot) = message.body.snapshot() else { return false };
         let last = snapshot.last.index;
         self.judge_transfer(to, last);
         self.sending
@@ -264,19 +258,20 @@ impl Member {
         mut message: Message,
         now: Instant,
     ) -> Option<Message> {
-        let (to, term, mut arrived) = (self.node.id(), message.term, None);
+        let to = self.node.id();
+        let mut arrived = None;
         match &mut message.body {
-            Body::InstallSnapshot { snapshot } => arrived = Some(snapshot.last),
+            Body::InstallSnapshot { snapshot } | Body::SnapshotCopy(snapshot) => {
+                arrived = Some(snapshot.last)
+            }
             Body::AppendEntries { entries, .. } if self.snapshots.holds_log() => {
                 *entries = quorate_spec::Entries::default();
             }
             _ => {}
         }
-        let input: Option<AnyInput> = match message.view() {
-            MessageView::Added(body) => (self.snapshots.takes_copies())
-                .then(|| AddedInput::Receive(AddedEnvelope { from, to, term, body }).into()),
-            MessageView::Base(_) => Some(Input::Receive(Envelope { from, to, message }).into()),
-        };
+        let is_copy = matches!(message.body, Body::SnapshotCopy(_));
+        let is_taken = !is_copy || self.snapshots.takes_copies();
+        let input = is_taken.then(|| Input::Receive(Envelope { from, to, message }));
         let reply = input.and_then(|input| self.step(input, now).send.pop());
         if let Some(last) = arrived {
             self.tell(SnapshotEvent::Arrived(last));

@@ -1,6 +1,6 @@
 //! The bounds of the model, its witnesses and its mutants.
 
-use quorate_spec::lost_snapshot::is_copy;
+use quorate_spec::Kind;
 use stateright::Property;
 
 use super::cluster::Fault::*;
@@ -35,8 +35,11 @@ const SENDS_ABANDONED: Witness = witness!("a peer gets an abandoned snapshot", |
     .sending
     .values()
     .any(|sent| sent.last == it.report[1]));
-const COPIES: Witness =
-    witness!("a copy is sent", |it| it.sending.values().any(|sent| is_copy(&sent.message)));
+const COPIES: Witness = witness!("a copy is sent", |it| it.sending.values().any(|sent| sent
+    .message
+    .body
+    .kind()
+    == Kind::SnapshotCopy));
 const INSTALLS: Witness = witness!("a snapshot is installed", |it| it.is_installing());
 const UNREADABLE: Witness = witness!("a transfer finds damage", |it| it
     .files

@@ -2,7 +2,7 @@
 
 use quorate_spec::property::Claim;
 use quorate_spec::property::membership::may_lead;
-use quorate_spec::{Body, Input, Message, Node, NodeId, Role, RoleName};
+use quorate_spec::{Body, EntryId, Input, Message, Node, NodeId, Role, RoleName};
 
 use super::{Breaches, ObservedStep, is_quorum};
 use crate::one_server::state::NOW;
@@ -82,10 +82,21 @@ fn is_free(node: &Node) -> bool {
 fn adopts_term(node: &Node, message: &Message) -> bool {
     message.term > node.current_term()
         && match message.body {
-            Body::PreVote { .. } | Body::PreVoteReply { granted: true, .. } => false,
-            Body::PreVoteReply { .. } => !message.body.is_inquiry(),
+            Body::PreVote { .. }
+            | Body::PreVoteReply { granted: true, .. }
+            | Body::RemovalInquiry
+            | Body::RemovalInquiryReply { .. } => false,
             Body::RequestVote { handover, .. } => handover || is_free(node),
-            _ => true,
+            Body::PreVoteReply { granted: false, .. }
+            | Body::RequestVoteReply { .. }
+            | Body::AppendEntries { .. }
+            | Body::AppendEntriesReply(_)
+            | Body::InstallSnapshot { .. }
+            | Body::TimeoutNow
+            | Body::ReadIndex { .. }
+            | Body::ReadIndexReply { .. }
+            | Body::SnapshotCopy(_)
+            | Body::SnapshotLost(_) => true,
         }
 }
 
@@ -128,6 +139,10 @@ fn answers(step: &ObservedStep, breaches: &mut Breaches) {
             let granted = *term >= current && is_free(before) && last >= own;
             Some((from, Body::PreVoteReply { asked_in: *term, round, granted }))
         }
+        Body::RemovalInquiry => {
+            let granted = *term >= current && is_free(before) && own == EntryId::ZERO;
+            Some((from, Body::RemovalInquiryReply { asked_in: *term, granted }))
+        }
         Body::RequestVote { last, handover } => {
             let has_vote = *term == current && before.voted_for().is_none_or(|id| id == from);
             let may_help = handover || is_free(before);
@@ -138,8 +153,14 @@ fn answers(step: &ObservedStep, breaches: &mut Breaches) {
     });
 
     let sent = step.effects.send.iter().map(|sent| (sent.to, &sent.message.body));
-    let sent = sent
-        .filter(|(_, it)| matches!(it, Body::PreVoteReply { .. } | Body::RequestVoteReply { .. }));
+    let sent = sent.filter(|(_, it)| {
+        matches!(
+            it,
+            Body::PreVoteReply { .. }
+                | Body::RequestVoteReply { .. }
+                | Body::RemovalInquiryReply { .. }
+        )
+    });
     let does = "gives a request for a vote or pre-vote another answer than the rules do";
     let mut duty = breaches.duty(CLAIM, does);
     duty.same("answers", sent, expected.iter().map(|(to, body)| (*to, body)));

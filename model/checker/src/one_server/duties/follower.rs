@@ -3,7 +3,7 @@
 use quorate_spec::property::Claim;
 use quorate_spec::{AppendOutcome, Body, EntryId, Index, Message, Node};
 
-use super::added::{known_commit, lacks_snapshot};
+use super::repair::{known_commit, lacks_snapshot};
 use super::{Breaches, ObservedStep};
 
 /// A server stops exactly if its leader contradicts an entry that the server knows to be committed.

@@ -12,9 +12,8 @@
 //! * `driver`: what the driver is told between steps.
 //! * `polls`: what a request to a peer contains.
 //! * `disk`: what counts as durable, and what a message waits for.
-//! * `added`: the effect of each added input, and when an added message is due.
+//! * `repair`: when a snapshot or its copy is due, and what the news of a commit does.
 
-mod added;
 mod disk;
 mod driver;
 mod elections;
@@ -22,13 +21,14 @@ mod follower;
 mod leader;
 mod polls;
 mod removal;
+mod repair;
 mod requests;
 mod timers;
 
 use quorate_spec::small::Set;
 use quorate_spec::{
-    AddedInput, AddedOutgoing, AppendOutcome, Body, Configuration, Effects, Input, Message, Node,
-    NodeId, Params, Protocol, Rules,
+    AppendOutcome, Body, Configuration, Effects, Input, Message, Node, NodeId, Params, Protocol,
+    Rules,
 };
 
 pub(super) use polls::{NotingRoom, ObservedPoll, in_poll};
@@ -44,11 +44,7 @@ pub(super) struct ObservedStep<'a> {
     /// The step's random number.
     pub(super) draw: u64,
     pub(super) before: &'a Node,
-    /// See `AnyInput::base`.
     pub(super) input: &'a Input,
-    pub(super) added_input: Option<&'a AddedInput>,
-    /// The added messages that the server sends.
-    pub(super) added: &'a [AddedOutgoing],
     pub(super) after: &'a Node,
     pub(super) effects: &'a Effects,
 }
@@ -65,7 +61,7 @@ pub(super) fn in_step(step: &ObservedStep) -> Breaches {
         leader::in_step(step, &mut breaches);
         removal::in_step(step, &mut breaches);
         disk::in_step(step, &mut breaches);
-        added::in_step(step, &mut breaches);
+        repair::in_step(step, &mut breaches);
     }
     breaches
 }
@@ -82,10 +78,12 @@ pub(super) fn at_rest(protocol: &Protocol<impl Rules>, state: &State) -> Breache
 }
 
 impl ObservedStep<'_> {
-    /// The message for this server, and its sender.
+    /// The message for this server, and its sender. A server without its snapshot ignores a TimeoutNow.
     fn message(&self) -> Option<(NodeId, &Message)> {
-        let Input::Receive(envelope) = self.input else { return None };
-        (envelope.to == self.before.id()).then_some((envelope.from, &envelope.message))
+        let envelope = self.input.received()?;
+        let is_ignored = repair::lacks_snapshot(self) && envelope.message.body == Body::TimeoutNow;
+        (envelope.to == self.before.id() && !is_ignored)
+            .then_some((envelope.from, &envelope.message))
     }
 
     /// The request of a leader that the server has to follow, and its sender.

@@ -3,7 +3,7 @@
 use quorate_spec::property::Claim;
 use quorate_spec::role::Leadership;
 use quorate_spec::small::Set;
-use quorate_spec::{AddedBody, Body, Configuration, Input, MessageView, Node, NodeId};
+use quorate_spec::{Body, Configuration, Input, Node, NodeId};
 
 use super::{Breaches, ObservedStep};
 use crate::one_server::state::NOW;
@@ -35,8 +35,8 @@ fn dismisses_removed(step: &ObservedStep, breaches: &mut Breaches) {
 
     // A server of a later term gets no dismissal: its answer would depose the leader.
     let asks = step.message().filter(|(_, message)| {
-        let is_pre_vote = matches!(message.body, Body::PreVote { .. });
-        is_pre_vote && leadership.is_some() && message.term <= before.current_term()
+        let is_question = matches!(message.body, Body::PreVote { .. } | Body::RemovalInquiry);
+        is_question && leadership.is_some() && message.term <= before.current_term()
     });
     let removed = peers.chain(asks.map(|(from, _)| from)).filter(|id| is_removed(step, *id));
 
@@ -85,13 +85,14 @@ fn inquires_as_learner(step: &ObservedStep, breaches: &mut Breaches) {
         && !known.iter().any(|it| it.is_voter(before.id()));
     let members = latest.members().filter(|id| inquires && *id != before.id());
 
-    let sent = effects.send.iter().filter(|it| matches!(it.message.body, Body::PreVote { .. }));
+    let is_question = |body: &Body| matches!(body, Body::PreVote { .. } | Body::RemovalInquiry);
+    let sent = effects.send.iter().filter(|it| is_question(&it.message.body));
     let asked: Set<NodeId> = sent.clone().map(|it| it.to).collect();
     let does = "does not ask all members, exactly if it is a learner without a leader";
     let mut duty = breaches.duty(CLAIM, does);
     duty.equal("receivers", asked, members.collect());
     for sent in sent {
-        duty.equal("message", sent.message.view(), MessageView::Added(AddedBody::RemovalInquiry));
+        duty.equal("message", &sent.message.body, &Body::RemovalInquiry);
     }
 }
 

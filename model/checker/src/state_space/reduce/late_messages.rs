@@ -32,7 +32,11 @@ pub(crate) fn shortened(
         | Body::RequestVoteReply { .. }
         | Body::TimeoutNow
         | Body::ReadIndex { .. }
-        | Body::ReadIndexReply { .. } => envelope,
+        | Body::ReadIndexReply { .. }
+        | Body::RemovalInquiry
+        | Body::RemovalInquiryReply { .. }
+        | Body::SnapshotCopy(_)
+        | Body::SnapshotLost(_) => envelope,
     }
 }
 

@@ -1,9 +1,9 @@
-//! Each added input has an effect within the bounds of a family, and a run says so in plain words.
+//! Each input about a lost snapshot or a durable store has an effect within the bounds of a family, and a run says so in plain words.
 
 use quorate_actors::results::{describe, line, news};
-use quorate_actors::{Bug, RaftModel, Scenario, State, model, with_monitor};
-use quorate_spec::{Index, Node, NodeId, RoleName, Term};
-use stateright::Model;
+use quorate_actors::{Bug, Msg, RaftModel, Scenario, State, Timer, model, with_monitor};
+use quorate_spec::{Body, Index, Node, NodeId, RoleName, Term};
+use stateright::{Checker, Model, Property};
 
 /// A run that a test chooses step by step. Each of its states is within the bounds.
 struct Run {
@@ -187,4 +187,45 @@ fn a_server_without_its_snapshot_votes_while_two_rivals_campaign() {
         assert_eq!(rival.role().name(), RoleName::Candidate);
         assert!(rival.log().configuration().is_joint());
     }
+}
+
+/// The senders of these messages in flight.
+fn senders(state: &State, is_meant: fn(&Body) -> bool) -> Vec<usize> {
+    let meant = |msg: &Msg| matches!(msg, Msg::Raft { message, .. } if is_meant(&message.body));
+    state.network.iter_deliverable().filter(|it| meant(it.msg)).map(|it| it.src.into()).collect()
+}
+
+fn timers_name_real_servers(_: &RaftModel, state: &State) -> bool {
+    let mut timers = state.timers_set.iter().flat_map(|timers| timers.iter());
+    timers.all(|timer| match timer {
+        Timer::GiveUp(peer) | Timer::SendSnapshot(peer) | Timer::ReportLoss(peer) => peer.0 < 2,
+        _ => true,
+    })
+}
+
+fn only_the_leader_installs(_: &RaftModel, state: &State) -> bool {
+    senders(state, |body| matches!(body, Body::InstallSnapshot { .. })).iter().all(|id| *id == 0)
+}
+
+fn the_leader_answers_no_entries(_: &RaftModel, state: &State) -> bool {
+    !senders(state, |body| matches!(body, Body::AppendEntriesReply(_))).contains(&0)
+}
+
+/// Only n0 leads in this scenario. The last two properties show that the search has both messages.
+#[test]
+fn a_condition_sees_the_real_timers_and_messages_of_a_repair() {
+    let scenario = Scenario::named("change-damage-01-to-0-demote").expect("the scenario exists");
+    let mut model = model(scenario, Bug::None);
+    model.properties = vec![
+        Property::always("RealServers", timers_name_real_servers),
+        Property::always("LeaderInstalls", only_the_leader_installs),
+        Property::always("LeaderNeverAnswers", the_leader_answers_no_entries),
+        Property::sometimes("FollowerCopies", |_, state| {
+            senders(state, |body| matches!(body, Body::SnapshotCopy(_))).contains(&1)
+        }),
+        Property::sometimes("LeaderReportsLoss", |_, state| {
+            senders(state, |body| matches!(body, Body::SnapshotLost(_))).contains(&0)
+        }),
+    ];
+    model.checker().spawn_dfs().join().assert_properties();
 }

@@ -1,28 +1,23 @@
-//! Gives a server the four inputs that only `Protocol::step_any` takes. Only some families have them.
+//! Lets a server lose its snapshot, get it back from a peer, and keep a durable store. Only some families do.
 //!
 //! Each function names its counterpart in a node's driver, `impl/src/driver/snapshots`. The model
 //! allows more than that driver: any peer may get a snapshot or the report of a loss at any time, and
 //! the protocol hears of each. It allows less in three ways: a store never lags, a sent snapshot ends
 //! at the commit index, and a received snapshot is durable at once.
 
-use quorate_spec::lost_snapshot::LostSnapshotRules;
-use quorate_spec::{
-    AddedBody, AddedInput, AnyInput, Effects, EntryId, Index, Input, NodeId, Rules, Sound,
-};
+use quorate_spec::{Body, Effects, EntryId, Index, Input, Message, NodeId, Rules};
 
 use crate::journal::Trigger;
 use crate::server::Reaction;
-use crate::{Msg, Server, carriers};
+use crate::{Msg, Server};
 
 impl Server {
     /// The form in which the protocol gets this input, if at all (`Snapshots::admit`).
-    pub(crate) fn admit(&self, input: AnyInput) -> Option<AnyInput> {
+    pub(crate) fn admit(&self, rules: &impl Rules, input: Input) -> Option<Input> {
         match input {
             input if self.snapshot_lost_in.is_none() => Some(input),
-            AnyInput::Base(Input::Receive(envelope)) => {
-                Some(AddedInput::ReceiveWithoutSnapshot(envelope).into())
-            }
-            input => Some(input).filter(|it| Sound.takes_without_snapshot(&it.base())),
+            Input::Receive(envelope) => Some(Input::ReceiveWithoutSnapshot(envelope)),
+            input => Some(input).filter(|it| rules.takes_without_snapshot(it)),
         }
     }
 
@@ -43,7 +38,7 @@ impl Server {
             && let Some(term) = self.node.log().term_at(applied)
         {
             let entry = EntryId { term, index: applied };
-            self.step(reaction, AddedInput::Committed { entry, term: self.node.current_term() });
+            self.step(reaction, Input::Committed { entry, term: self.node.current_term() });
         }
     }
 
@@ -55,11 +50,11 @@ impl Server {
         let committed = self.view.commit_index;
 
         // The protocol must refuse this snapshot, because it covers an uncommitted entry.
-        self.step(reaction, AddedInput::SendSnapshot { to, index: committed.next() });
+        self.step(reaction, Input::SendSnapshot { to, index: committed.next() });
 
         // After a wrong message, a second one would exceed the bounds, and so hide the first.
         if reaction.sent.is_empty() {
-            self.step(reaction, AddedInput::SendSnapshot { to, index: committed });
+            self.step(reaction, Input::SendSnapshot { to, index: committed });
         }
     }
 
@@ -68,8 +63,7 @@ impl Server {
     pub(crate) fn report_loss(&self, reaction: &mut Reaction<impl Rules>, to: NodeId) {
         let Some(term) = self.snapshot_lost_in else { return };
 
-        let lost = AddedBody::SnapshotLost(self.node.log().base());
-        let message = carriers::message(term, lost).expect("this message has a carrier");
+        let message = Message::new(term, Body::SnapshotLost(self.node.log().base()));
         reaction.sent.push((to, Msg::Raft { message: message.into(), backs: false }));
     }
 
@@ -77,7 +71,8 @@ impl Server {
     /// the lost one (`StoredSnapshots::arrived`), and the log is cut there (`StoredSnapshots::cut`).
     pub(crate) fn snapshot_arrived(&mut self, reaction: &mut Reaction<impl Rules>, last: EntryId) {
         let is_committed = last.index <= self.node.commit_index();
-        let fits = is_committed && Sound.replaces_lost_snapshot(self.node.log(), last);
+        let fits =
+            is_committed && reaction.raft.rules.replaces_lost_snapshot(self.node.log(), last);
         if self.snapshot_lost_in.is_none() || !fits {
             return;
         }

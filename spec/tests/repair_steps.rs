@@ -1,8 +1,8 @@
-//! What a server does with each of the four added inputs (rules S13 to S18).
+//! What a server does with inquiries, lost snapshots and known commits (rules J13, S13 to S18).
 
 use quorate_spec::{
-    AddedBody, AddedEnvelope, AddedInput, AddedOutgoing, Body, Effects, EntryId, Envelope, Index,
-    Input, Message, Refusal, RoleName, Snapshot, Term, WriteId,
+    Body, Effects, EntryId, Envelope, Index, Input, Message, Outgoing, Refusal, RoleName, Snapshot,
+    Term, WriteId,
 };
 
 use crate::common::reading::leader;
@@ -14,21 +14,16 @@ fn follower() -> Server {
 }
 
 fn learn_commit(server: &mut Server, entry: EntryId, term: u64) -> Effects {
-    server.step_added(AddedInput::Committed { entry, term: Term(term) }).0
-}
-
-fn receive_added(server: &mut Server, from: u64, term: u64, body: AddedBody) -> Effects {
-    let envelope = AddedEnvelope { from: n(from), to: n(1), term: Term(term), body };
-    server.step_added(AddedInput::Receive(envelope)).0
+    server.step(Input::Committed { entry, term: Term(term) })
 }
 
 fn receive_without_snapshot(server: &mut Server, term: u64, body: Body) -> Effects {
     let envelope = Envelope { from: n(2), to: n(1), message: Message::new(Term(term), body) };
-    server.step_added(AddedInput::ReceiveWithoutSnapshot(envelope)).0
+    server.step(Input::ReceiveWithoutSnapshot(envelope))
 }
 
-fn send_snapshot(server: &mut Server, to: u64, index: u64) -> (Effects, Vec<AddedOutgoing>) {
-    server.step_added(AddedInput::SendSnapshot { to: n(to), index: Index(index) })
+fn send_snapshot(server: &mut Server, to: u64, index: u64) -> Effects {
+    server.step(Input::SendSnapshot { to: n(to), index: Index(index) })
 }
 
 /// The effects of a step that does nothing but refuse.
@@ -100,9 +95,9 @@ fn a_follower_keeps_its_leader_when_it_learns_that_its_removal_is_committed() {
 #[test]
 fn news_of_a_snapshot_commits_its_last_entry_in_the_senders_term() {
     let copy = Snapshot::new(entry(2, 1), voters(&[1, 2, 3]));
-    for body in [AddedBody::SnapshotLost(copy.last), AddedBody::SnapshotCopy(copy)] {
+    for body in [Body::SnapshotLost(copy.last), Body::SnapshotCopy(copy)] {
         let mut server = follower();
-        receive_added(&mut server, 2, 3, body);
+        server.receive(2, 3, body);
         assert_eq!((server.term(), server.commit()), (3, 2));
     }
 }
@@ -110,20 +105,23 @@ fn news_of_a_snapshot_commits_its_last_entry_in_the_senders_term() {
 #[test]
 fn news_of_a_snapshot_in_the_same_term_deposes_no_leader() {
     let mut server = leader();
-    receive_added(&mut server, 2, 1, AddedBody::SnapshotLost(entry(1, 1)));
+    server.receive(2, 1, Body::SnapshotLost(entry(1, 1)));
     assert_eq!(server.role(), RoleName::Leader);
 }
 
 #[test]
 fn a_removal_inquiry_is_answered_like_a_pre_vote() {
-    let effects = receive_added(&mut follower(), 4, 1, AddedBody::RemovalInquiry);
-    assert_eq!(sent(&effects), [(4, pre_vote_reply(1, u64::MAX, false))]);
+    let effects = follower().receive(4, 1, Body::RemovalInquiry);
+    assert_eq!(
+        sent(&effects),
+        [(4, Body::RemovalInquiryReply { asked_in: Term(1), granted: false })]
+    );
 }
 
 #[test]
 fn the_reply_to_a_removal_inquiry_has_no_effect_even_from_a_later_term() {
-    let reply = AddedBody::RemovalInquiryReply { asked_in: Term(1), granted: false };
-    assert_eq!(receive_added(&mut follower(), 2, 5, reply), Effects::default());
+    let reply = Body::RemovalInquiryReply { asked_in: Term(1), granted: false };
+    assert_eq!(follower().receive(2, 5, reply), Effects::default());
 }
 
 #[test]
@@ -155,9 +153,8 @@ fn a_leader_sends_a_snapshot_to_install_and_stays_unchanged() {
     let mut server = leader();
     let before = server.node.clone();
 
-    let (effects, added) = send_snapshot(&mut server, 2, 1);
+    let effects = send_snapshot(&mut server, 2, 1);
     assert_eq!(sent(&effects), [(2, install(entry(1, 1), voters(&[1, 2, 3])))]);
-    assert_eq!(added, []);
     assert_eq!(server.node, before);
 }
 
@@ -166,10 +163,12 @@ fn a_follower_sends_a_snapshot_as_a_copy_once_its_term_is_durable() {
     let mut server = follower();
     server.receive(2, 2, heartbeat(entry(2, 1), 2));
 
-    let body = AddedBody::SnapshotCopy(Snapshot::new(entry(1, 1), voters(&[1, 2, 3])));
-    let envelope = AddedEnvelope { from: n(1), to: n(3), term: Term(2), body };
-    let copy = AddedOutgoing { needs: WriteId(1), envelope };
-    assert_eq!(send_snapshot(&mut server, 3, 1), (Effects::default(), vec![copy]));
+    let body = Body::SnapshotCopy(Snapshot::new(entry(1, 1), voters(&[1, 2, 3])));
+    let copy = Outgoing { needs: WriteId(1), to: n(3), message: Message::new(Term(2), body) };
+    assert_eq!(
+        send_snapshot(&mut server, 3, 1),
+        Effects { send: vec![copy], ..Effects::default() }
+    );
 }
 
 #[test]
@@ -179,27 +178,23 @@ fn a_leader_sends_a_snapshot_without_voters_only_as_a_copy() {
     server.receive(2, 1, append_configuration(entry(1, 1), 1, voters(&[1, 2, 3]), 2));
     server.be_elected(&[2]);
 
-    let (effects, added) = send_snapshot(&mut server, 2, 1);
-    assert_eq!(sent(&effects), []);
-    assert_eq!(
-        added[0].envelope.body,
-        AddedBody::SnapshotCopy(Snapshot::new(entry(1, 1), voters(&[])))
-    );
+    let effects = send_snapshot(&mut server, 2, 1);
+    assert_eq!(sent(&effects), [(2, Body::SnapshotCopy(Snapshot::new(entry(1, 1), voters(&[]))))]);
 }
 
 #[test]
 fn a_snapshot_of_uncommitted_entries_is_not_sent() {
-    assert_eq!(send_snapshot(&mut follower(), 2, 1), (refusal(Refusal::NotCommitted), vec![]));
+    assert_eq!(send_snapshot(&mut follower(), 2, 1), refusal(Refusal::NotCommitted));
 }
 
 #[test]
 fn a_snapshot_for_the_server_itself_is_malformed() {
-    assert_eq!(send_snapshot(&mut leader(), 1, 1), (refusal(Refusal::Malformed), vec![]));
+    assert_eq!(send_snapshot(&mut leader(), 1, 1), refusal(Refusal::Malformed));
 }
 
 #[test]
 fn a_snapshot_of_no_entries_is_malformed() {
-    assert_eq!(send_snapshot(&mut leader(), 2, 0), (refusal(Refusal::Malformed), vec![]));
+    assert_eq!(send_snapshot(&mut leader(), 2, 0), refusal(Refusal::Malformed));
 }
 
 #[test]
@@ -208,5 +203,5 @@ fn a_snapshot_that_ends_before_the_log_begins_is_malformed() {
     learn_commit(&mut server, entry(2, 1), 1);
     server.step(Input::SnapshotTaken { index: Index(2) });
 
-    assert_eq!(send_snapshot(&mut server, 2, 1), (refusal(Refusal::Malformed), vec![]));
+    assert_eq!(send_snapshot(&mut server, 2, 1), refusal(Refusal::Malformed));
 }
