@@ -1,29 +1,51 @@
-//! `drop-dead-messages` can hide a violation from the first search. The search with fewer guesses finds it.
+//! `drop-dead-messages` is a guess, which can hide a violation. So a user's rules are checked without it.
+
+use std::sync::Arc;
 
 use quorate_checker::ClusterCheck;
+use quorate_checker::search::shortest::shortest;
+use quorate_checker::state_space::model::SliceModel;
 use quorate_spec::property::Claim;
-use quorate_spec::{Refusal, Rules, Sound, Term};
+use quorate_spec::{Instant, Refusal, Rules, Sound, Term};
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::rules::own::OwnRules;
 
-/// A leader also counts the answers that it was sent two terms ago. The reduction drops such an answer, because
-/// it tries a message only on the receiver's present term and on the next one.
-struct CountsAnswersTwoTermsLate;
+const MOST_STATES: usize = 100_000;
 
-impl Rules for CountsAnswersTwoTermsLate {
-    fn counts_answer(&self, answered_in: Term, current: Term) -> Result<(), Refusal> {
-        let is_late = answered_in.next().next() == current;
-        if is_late { Ok(()) } else { Sound.counts_answer(answered_in, current) }
+/// In term 2, a pre-candidate also counts a pre-vote of term 1. The reduction drops that grant, because it never
+/// tries a message on a later round of pre-votes.
+struct CountsLatePreVote;
+
+impl Rules for CountsLatePreVote {
+    fn counts_pre_vote(
+        &self,
+        asked: (Term, Instant),
+        present: (Term, Instant),
+    ) -> Result<(), Refusal> {
+        let is_late = asked.0 == Term(1) && present.0 == Term(2);
+        if is_late { Ok(()) } else { Sound.counts_pre_vote(asked, present) }
+    }
+}
+
+fn cluster() -> ClusterCheck {
+    ClusterCheck::new().voters(2).led().terms(3).set("late-messages", 1).only([Claim::Refines])
+}
+
+#[test]
+fn a_search_that_drops_dead_messages_misses_a_violation_that_the_same_search_finds_with_them() {
+    for drops in [true, false] {
+        let slice = cluster().set("drop-dead-messages", drops).slice().unwrap();
+        let rules = OwnRules::Live(Arc::new(CountsLatePreVote), Arc::default());
+        let model = SliceModel::new(slice, Guards::own(rules));
+
+        let (search, trace) = shortest(&model, Claim::Refines, MOST_STATES);
+        assert!(search.unique < MOST_STATES, "the search must end by itself");
+        assert_eq!(trace.is_none(), drops, "{} states", search.unique);
     }
 }
 
 #[test]
-fn a_violation_that_needs_a_dead_message_is_the_verdict() {
-    let cluster = ClusterCheck::new().voters(2).led().terms(3).set("late-messages", 1);
-    let cluster = cluster.rules(CountsAnswersTwoTermsLate).only([Claim::Refines]);
-
-    for drops in [true, false] {
-        let outcome = cluster.clone().set("drop-dead-messages", drops).run().unwrap();
-        let text = outcome.to_string();
-        assert_eq!(outcome.violation().and_then(|it| it.claim()), Some(Claim::Refines), "{text}");
-        assert_eq!(text.contains("A reduction hid this run"), drops, "{text}");
-    }
+fn the_check_of_a_users_rules_finds_that_violation() {
+    let outcome = cluster().rules(CountsLatePreVote).run().unwrap();
+    assert_eq!(outcome.violation().and_then(|it| it.claim()), Some(Claim::Refines), "{outcome}");
 }
