@@ -269,7 +269,7 @@ pub const TRANSITIONS: [Transition; 17] = {
 
 /// Whether the table lets a server change between these roles, whatever the cause.
 #[must_use]
-pub fn may_change(from: RoleName, to: RoleName) -> bool {
+pub(crate) fn may_change(from: RoleName, to: RoleName) -> bool {
     TRANSITIONS.iter().any(|(a, b, _)| (*a, *b) == (from, to))
 }
 

@@ -60,7 +60,7 @@ pub fn broken_by_step(params: &Params, before: &Node, input: &Input, after: &Nod
 
 /// The claims of [`broken_by_step`], and the claims that need the time `now` on the server's clock.
 #[must_use]
-pub fn broken_by_step_at(
+pub(crate) fn broken_by_step_at(
     params: &Params,
     now: Instant,
     before: &Node,
@@ -107,7 +107,7 @@ pub fn broken_by_restart(
 
 /// The term never falls (§3.3).
 #[must_use]
-pub fn term_monotonic(before: &Node, after: &Node) -> bool {
+pub(crate) fn term_monotonic(before: &Node, after: &Node) -> bool {
     after.current_term() >= before.current_term()
 }
 
@@ -234,7 +234,7 @@ pub fn match_index_monotonic(before: &Node, after: &Node) -> bool {
 /// Only an answer of a peer in the leader's term renews that peer's contact. A new leader starts
 /// with the contacts of the servers that voted for it (§6.2).
 #[must_use]
-pub fn check_quorum_sound(params: &Params, before: &Node, input: &Input, after: &Node) -> bool {
+pub(crate) fn check_quorum_sound(params: &Params, before: &Node, input: &Input, after: &Node) -> bool {
     let Role::Leader(is) = after.role() else { return true };
     let mut contacts = is.peers.iter().map(|(id, peer)| (*id, peer.last_contact));
     let Role::Leader(was) = before.role() else {
@@ -325,14 +325,14 @@ pub fn snapshot_monotonic(before: &Log, after: &Node) -> bool {
 /// The report of a snapshot that covers no more than the server's latest one changes nothing (rule
 /// S9).
 #[must_use]
-pub fn late_snapshot_is_ignored(before: &Node, input: &Input, after: &Node) -> bool {
+pub(crate) fn late_snapshot_is_ignored(before: &Node, input: &Input, after: &Node) -> bool {
     let Input::SnapshotTaken { index } = input else { return true };
     *index > before.log().base().index || before == after
 }
 
 /// The log has no gap after its snapshot (§5.1).
 #[must_use]
-pub fn log_contiguous(after: &Node) -> bool {
+pub(crate) fn log_contiguous(after: &Node) -> bool {
     after.log().is_contiguous()
 }
 
