@@ -119,17 +119,26 @@ fn the_exports_of_each_release_open_with_all_their_steps() {
     }
 }
 
+/// The fingerprint of each state of an export, and the sentence of the step before it.
+fn steps(run: &Value) -> Vec<(Value, Value)> {
+    let path = run["path"].as_array().unwrap().iter();
+    path.map(|it| (it["state"]["fingerprint"].clone(), it["step"]["sentence"].clone())).collect()
+}
+
+/// A hash of the state chooses the rounds in these messages.
+#[test]
+fn the_runs_of_one_server_of_release_16_get_the_same_inputs() {
+    for name in ["548223e5/one-server.json", "548223e5/one-server-random.json"] {
+        assert_eq!(steps(&imported(&fixture(name))), steps(&read(name).parse().unwrap()), "{name}");
+    }
+}
+
 /// An inquiry and its reply have the form of a pre-vote, which the fingerprints and the numbers of steps include.
 #[test]
 fn the_runs_of_release_16_with_an_inquiry_in_flight_open_with_all_their_steps() {
     let broken = "no inquiry is in flight beside a reply and a request";
     assert_eq!(opened("548223e5/inquiry-saved.json"), (2, broken.into()));
 
-    let steps = |run: &Value| -> Vec<(Value, Value)> {
-        let path = run["path"].as_array().unwrap().iter();
-        path.map(|it| (it["state"]["fingerprint"].clone(), it["step"]["sentence"].clone()))
-            .collect()
-    };
     let exported = steps(&read("548223e5/inquiry.json").parse().unwrap());
     assert_eq!(exported.len(), 6);
     for name in ["548223e5/inquiry.json", "548223e5/inquiry.itf.json"] {
@@ -138,14 +147,22 @@ fn the_runs_of_release_16_with_an_inquiry_in_flight_open_with_all_their_steps() 
 }
 
 #[test]
+fn the_copy_in_a_failed_step_of_release_16_is_among_its_messages() {
+    let text = read("548223e5/violations/send-snapshot.trace");
+    let story = ViolationStory::of_file(&text).unwrap().unwrap();
+    let [_, withheld] = &story.effects[0];
+    assert!(withheld.contains("send n3 a copy of a snapshot up to 2@t1"), "{withheld}");
+}
+
+#[test]
 fn each_kind_of_failed_step_of_release_16_opens_from_its_file_and_from_json() {
     for (name, input, broken) in [
         ("start", "the node starts", "RestartRecovers"),
         ("poll", "asks for the next request", "MessageTermPersisted"),
-        ("inquiry", "n3 sends n1 RemovalInquiry,", "VoteDurability"),
-        ("inquiry-reply", "RemovalInquiryReply { asked_in: t1, granted: false }", "VoteDurability"),
-        ("snapshot-copy", "SnapshotCopy(Snapshot { last: 3@t1", "VoteDurability"),
-        ("snapshot-lost", "SnapshotLost(3@t1)", "VoteDurability"),
+        ("inquiry", r#"n3 sends "was I removed?""#, "VoteDurability"),
+        ("inquiry-reply", "a reply that a learner ignores", "VoteDurability"),
+        ("snapshot-copy", "n3 sends a copy of a snapshot up to 3@t1", "VoteDurability"),
+        ("snapshot-lost", "my snapshot up to 3@t1 is lost", "VoteDurability"),
         ("committed", "3@t1 was committed by term 1", "VoteDurability"),
         ("without-snapshot", "n1 lacks its snapshot, and n2 sends it", "VoteDurability"),
         ("send-snapshot", "a snapshot up to entry 2 for n3", "AddedTermPersisted"),

@@ -5,7 +5,7 @@
 
 use quorate_spec::monitor::BrokenStep;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::format_1_parts::{
     Durable, Effects, EntryId, Envelope, Input, Node, Outgoing, ReadView, Snapshot, shapes,
@@ -28,8 +28,36 @@ pub(super) fn of_export(export: &Value) -> Option<BrokenStep> {
 }
 
 fn in_format_2(step: &FailedStep) -> Option<BrokenStep> {
-    let named = serde_json::to_value(step).ok()?;
+    let mut named = json!(step);
+
+    // Format 1 has a second kind of step for some inputs and messages. Its messages left after the others.
+    if let Observation::AnyStep { moment, input, after, effects, added } = &step.observed {
+        let mut effects = json!(effects);
+        effects["send"].as_array_mut()?.extend(added.iter().map(plain_outgoing));
+
+        let input = plain_input(input);
+        let step = json!({ "moment": moment, "input": input, "after": after, "effects": effects });
+        named["observed"] = json!({ "Step": step });
+    }
     BrokenStep::deserialize(named).ok()
+}
+
+fn plain_input(input: &AnyInput) -> Value {
+    match input {
+        AnyInput::Base(input) => json!(input),
+        AnyInput::Added(AddedInput::Receive(envelope @ AddedEnvelope { from, to, .. })) => {
+            json!({ "Receive": { "from": from, "to": to, "message": plain_message(envelope) } })
+        }
+        AnyInput::Added(input) => json!(input),
+    }
+}
+
+fn plain_outgoing(AddedOutgoing { needs, envelope }: &AddedOutgoing) -> Value {
+    json!({ "needs": needs, "to": envelope.to, "message": plain_message(envelope) })
+}
+
+fn plain_message(AddedEnvelope { term, body, .. }: &AddedEnvelope) -> Value {
+    json!({ "term": term, "stamp": { "round": 0, "sent": null }, "body": body })
 }
 
 shapes! {

@@ -9,13 +9,16 @@ use quorate_spec::{
     Snapshot,
 };
 
-/// The content of a message in a clause, without its sender and receiver.
+use crate::frozen::Frozen;
+
+/// The content of a message in a clause, without its sender and receiver. Scenarios and saved runs name
+/// their steps in these words.
 #[must_use]
 pub fn message(envelope: &Envelope) -> String {
     let term = envelope.message.term;
     match &envelope.message.body {
         Body::PreVote { last, .. } => {
-            format!("PreVote in term {term}, log up to {last:?}")
+            format!("PreVote in term {term}, log up to {}", last.text())
         }
         Body::PreVoteReply { granted: true, asked_in, .. } => {
             format!("a granted pre-vote for the term after {asked_in}")
@@ -33,23 +36,22 @@ pub fn message(envelope: &Envelope) -> String {
             "an InstallSnapshot whose term is over".to_owned()
         }
         Body::InstallSnapshot { snapshot } => {
-            let Snapshot { last, configuration } = snapshot;
-            format!("InstallSnapshot of term {term}, up to {last:?}, members {configuration:?}")
+            format!("InstallSnapshot of term {term}, {}", extent(snapshot))
         }
         Body::RequestVote { last, handover } => {
             let why = if *handover { ", by handover" } else { "" };
-            format!("RequestVote of term {term}, log up to {last:?}{why}")
+            format!("RequestVote of term {term}, log up to {}{why}", last.text())
         }
         Body::RequestVoteReply { granted: true } => format!("a granted vote of term {term}"),
         Body::RequestVoteReply { granted: false } => format!("a refused vote, in term {term}"),
         Body::AppendEntries { prev, entries, leader_commit } => {
             let until = entries.last_index(prev.index);
             let what = if entries.is_empty() {
-                format!("heartbeat after {prev:?}")
+                format!("heartbeat after {}", prev.text())
             } else {
                 let with = entries.configurations.iter();
                 let with = with.map(|(at, c)| format!(" with {at}: {}", configuration(c)));
-                format!("entries after {prev:?} up to {until}{}", with.collect::<String>())
+                format!("entries after {} up to {until}{}", prev.text(), with.collect::<String>())
             };
             let round = envelope.message.stamp.round;
             let round = if round > 0 { format!(", round {round}") } else { String::new() };
@@ -59,7 +61,7 @@ pub fn message(envelope: &Envelope) -> String {
             format!("success up to {match_index}, in term {term}")
         }
         Body::AppendEntriesReply(AppendOutcome::Conflict { prev_index, hint }) => {
-            format!("no match at {prev_index}, at most {hint:?}, in term {term}")
+            format!("no match at {prev_index}, at most {}, in term {term}", hint.text())
         }
         Body::AppendEntriesReply(AppendOutcome::Stale) => {
             format!("\"your term is over\", in term {term}")
@@ -73,15 +75,18 @@ pub fn message(envelope: &Envelope) -> String {
         Body::RemovalInquiryReply { .. } => {
             format!("a reply that a learner ignores, in term {term}")
         }
-        Body::SnapshotCopy(Snapshot { last, configuration }) => {
-            format!(
-                "a copy of a snapshot up to {last:?}, members {configuration:?}, in term {term}"
-            )
+        Body::SnapshotCopy(snapshot) => {
+            format!("a copy of a snapshot {}, in term {term}", extent(snapshot))
         }
         Body::SnapshotLost(last) => {
-            format!("\"my snapshot up to {last:?} is lost\", in term {term}")
+            format!("\"my snapshot up to {} is lost\", in term {term}", last.text())
         }
     }
+}
+
+/// What a snapshot covers.
+fn extent(Snapshot { last, configuration }: &Snapshot) -> String {
+    format!("up to {}, members {}", last.text(), configuration.text())
 }
 
 /// What happens to a server with this input, in a clause.
@@ -92,14 +97,16 @@ pub fn input(input: &Input) -> String {
         Input::Receive(envelope) => format!("n{} sends {}", envelope.from, message(envelope)),
         Input::Persisted(id) => format!("the disk reports write {id}"),
         Input::Propose { count } => format!("clients propose commands: {count}"),
-        Input::ChangeMembers(target) => format!("an operator asks for the members {target:?}"),
+        Input::ChangeMembers(target) => {
+            format!("an operator asks for the members {}", target.text())
+        }
         Input::SnapshotTaken { index } => format!("a snapshot up to {index} is complete"),
         Input::SnapshotFailed { peer, .. } => format!("the snapshot for n{peer} has not arrived"),
         Input::Campaign => "an operator asks for an election".to_owned(),
         Input::TransferLeadership(to) => format!("an operator asks for a transfer to n{to}"),
         Input::Read(_) => "a client reads".to_owned(),
         Input::Committed { entry, term } => {
-            format!("the driver knows that {entry:?} was committed by term {term}")
+            format!("the driver knows that {} was committed by term {term}", entry.text())
         }
         Input::ReceiveWithoutSnapshot(envelope @ Envelope { from, to, .. }) => {
             format!("n{to} lacks its snapshot, and n{from} sends it {}", message(envelope))
@@ -199,7 +206,7 @@ pub fn log(log: &Log) -> String {
     let base = log.base();
     let mut parts = Vec::new();
     if base.index > Index::ZERO {
-        parts.push(format!("[{base:?}]"));
+        parts.push(format!("[{}]", base.text()));
     }
 
     for EntryId { term, index } in log.ids() {
