@@ -1,4 +1,4 @@
-//! Tells the program the hashes of the specification and of the model that it was built with, so that a
+//! Tells the program the hashes of the specification and of the models that it was built with, so that a
 //! recorded result can say whether it still applies.
 
 mod source_hash;
@@ -14,6 +14,9 @@ fn main() {
     let [specification, model] = source_hash::hashes(&sources);
     println!("cargo::rustc-env=QUORATE_SPEC_HASH={specification}");
     println!("cargo::rustc-env=QUORATE_MODEL_HASH={model}");
+
+    sources.extend(source_hash::read("actors", &folder("actors", "actors/src")));
+    println!("cargo::rustc-env=QUORATE_ACTORS_HASH={}", source_hash::hash_of_actors(&sources));
 }
 
 /// The sources of another crate. `sources` has a link to them, which `cargo package` replaces with a copy.

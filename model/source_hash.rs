@@ -1,4 +1,4 @@
-//! Hashes the code that decides the recorded results: one hash for the specification, and one for the model.
+//! Hashes the code that decides the recorded results: one hash for the specification, and one for each model.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -36,6 +36,13 @@ const UNHASHED: &[&str] = &[
     "checker/search/interrupt.rs",
     "checker/search/resources.rs",
     "checker/search/usable_memory.rs",
+    "actors/search/memory.rs",
+    // Of the actor model, only the verdicts and counts of exhaustive searches are recorded.
+    "actors/phantom/",
+    "actors/results/",
+    "actors/search/coverage.rs",
+    "actors/walk/",
+    "actors/program/",
 ];
 
 /// Every source file below this folder. The names begin with `name`.
@@ -53,20 +60,32 @@ pub(crate) fn read(name: &str, folder: &Path) -> Sources {
     sources
 }
 
-/// The specification's hash, and the model's hash.
+/// The specification's hash, and the hash of the larger checker's model.
 pub(crate) fn hashes(sources: &Sources) -> [String; 2] {
-    let [mut specification, mut model] = [Sha256::new(), Sha256::new()];
+    [
+        hash(sources, is_protocol),
+        hash(sources, |name| !is_protocol(name) && !name.starts_with("actors/")),
+    ]
+}
+
+/// The hash of the actor model, with the monitor that judges its steps.
+pub(crate) fn hash_of_actors(sources: &Sources) -> String {
+    hash(sources, |name| name.starts_with("actors/") || name.starts_with("spec/monitor/"))
+}
+
+/// The monitor takes no step. The models judge with it.
+fn is_protocol(name: &str) -> bool {
+    name.starts_with("spec/") && !name.starts_with("spec/monitor/")
+}
+
+fn hash(sources: &Sources, covers: fn(&str) -> bool) -> String {
+    let mut hash = Sha256::new();
     for (name, text) in sources {
-        if UNHASHED.iter().any(|start| name.starts_with(start)) {
-            continue;
+        if covers(name) && !UNHASHED.iter().any(|start| name.starts_with(start)) {
+            hash.update(format!("{name}\n{}\n", deciding_lines(text).join("\n")));
         }
-        // The monitor takes no step. The one-server checks judge with it.
-        let is_protocol = name.starts_with("spec/") && !name.starts_with("spec/monitor/");
-        let hash = if is_protocol { &mut specification } else { &mut model };
-        hash.update(format!("{name}\n{}\n", deciding_lines(text).join("\n")));
     }
-    [specification, model]
-        .map(|hash| hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect())
+    hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The lines without comments and without the items that format. rustfmt ends an item at the indentation

@@ -118,6 +118,9 @@ def failure(number: int, command: list[str], seconds: int) -> Failure | None:
         return "an endless loop", f"stopped after {seconds} s"
     if code == 12:
         return "another verdict", output.splitlines()[-1]
+    if "Failed: No property was ever at stake" in output:
+        # Without the monitor, some scenarios of the actor model test nothing. That catches no bug.
+        return None
     if code:
         sys.exit(f"{output}\n{command[0]} ended with the unknown exit code {code}.")
     return None

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use quorate_model::ledger::results::SPECIFICATION;
-use quorate_model::ledger::{ActorResults, DeepActorResults, first_difference};
+use quorate_model::ledger::{ACTOR_MODEL, ActorResults, DeepActorResults, first_difference};
 use quorate_test_support::cargo::actors_program;
 use quorate_testbed::server::narrate::grouped;
 use serde_json::{Value, json};
@@ -117,11 +117,11 @@ fn deep_record(deep: Vec<Value>) -> Value {
             "states": search["states"],
         })
     });
-    json!({ "scenarios": Vec::from_iter(scenarios), "specification": SPECIFICATION })
+    json!({ "model": ACTOR_MODEL, "scenarios": Vec::from_iter(scenarios), "specification": SPECIFICATION })
 }
 
 #[test]
-fn another_specification_bound_or_default_count_outdates_the_deep_record() {
+fn another_specification_model_bound_or_default_count_outdates_the_deep_record() {
     let sentences = |record: Value| {
         serde_json::from_value::<DeepActorResults>(record).unwrap().sentences("QuorumIntersection")
     };
@@ -132,6 +132,7 @@ fn another_specification_bound_or_default_count_outdates_the_deep_record() {
 
     for (field, other) in [
         ("/specification", json!("another")),
+        ("/model", json!("another")),
         ("/scenarios/3/default_bounds", json!("others")),
         ("/scenarios/3/default_states", json!(1)),
     ] {

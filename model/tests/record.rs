@@ -100,6 +100,26 @@ fn each_hash_changes_only_with_the_code_that_decides() {
 }
 
 #[test]
+fn the_actor_models_hash_changes_with_a_property_or_the_monitor_but_not_with_its_words() {
+    let model = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut sources = source_hash::read("spec", &model.join("../spec/src"));
+    sources.extend(source_hash::read("actors", &model.join("actors/src")));
+
+    for (file, changes) in [
+        ("actors/properties.rs", true),
+        ("actors/monitor.rs", true),
+        ("spec/monitor/mod.rs", true),
+        ("actors/results/report.rs", false),
+    ] {
+        let mut edited = sources.clone();
+        edited.insert(file.to_owned(), sources[file].replace("let ", "let mut "));
+
+        let hash = source_hash::hash_of_actors(&edited);
+        assert_eq!(hash != quorate_model::ledger::ACTOR_MODEL, changes, "{file}");
+    }
+}
+
+#[test]
 fn kept_results_keep_their_text() {
     assert!(Record::built_in().results.text().lines().eq(include_str!("../results.json").lines()));
 }

@@ -26,7 +26,8 @@ impl Group {
         Group((1 << count) - 1)
     }
 
-    pub(crate) fn of(ids: impl IntoIterator<Item = NodeId>) -> Group {
+    /// The group of these servers, which must be among n0 to n4.
+    pub fn of(ids: impl IntoIterator<Item = NodeId>) -> Group {
         Group(ids.into_iter().fold(0, |bits, id| bits | 1 << id.0))
     }
 

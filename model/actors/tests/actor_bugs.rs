@@ -95,7 +95,9 @@ fn the_seed_decides_the_walks() {
 #[test]
 fn a_node_accepts_the_settings_of_every_scenario() {
     for scenario in Scenario::all() {
-        assert_eq!(scenario.params.validate(), Ok(()), "{scenario}");
+        for id in scenario.servers.ids() {
+            assert_eq!(scenario.params_of(id).validate(), Ok(()), "{scenario}");
+        }
     }
 }
 

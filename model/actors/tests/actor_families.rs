@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use quorate_actors::results::{Report, describe, grouped};
-use quorate_actors::search::{Interruption, Outcome, Search, Verdict};
+use quorate_actors::search::{Depth, Interruption, Outcome, Search, Verdict};
 use quorate_actors::{
     Action, Bug, Group, Msg, PROPERTIES, RaftModel, Scenario, Server, State, Timer, every_change,
     families, is_within_bounds, model, property_names,
@@ -487,6 +487,8 @@ fn report_with_states(
             verdicts: property_names().map(|property| (property, verdict)).collect(),
             run: None,
             interruption: (position >= complete).then_some(Interruption::TimeLimit),
+            depth: Depth::default(),
+            coverage: None,
         }
     }));
     Report { outcomes: &outcomes, bug: Bug::None, wanted: None, seed: 1 }.to_string()

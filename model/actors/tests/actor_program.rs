@@ -226,6 +226,15 @@ fn without_a_bug_the_sound_model_opens() {
     }
 }
 
+#[test]
+fn a_bug_that_does_no_harm_in_a_scenario_opens_that_scenario_from_its_start() {
+    let explorer = Explorer::open("wipe LongLease");
+    assert!(explorer.said.contains("the planted bug went unnoticed"), "{}", explorer.said);
+    assert!(explorer.get("/.states/0").to_string().contains("Planted bug: LongLease"));
+
+    assert_eq!(run("explore wipe LeaseExclusive --address=127.0.0.1:0").status.code(), Some(1));
+}
+
 fn phantom(arguments: &[&str]) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_phantom-leader")).args(arguments).output();
     let output = output.expect("the program starts");

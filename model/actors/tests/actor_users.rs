@@ -158,7 +158,7 @@ fn a_changed_model_has_all_states_of_staterights_plain_search() {
 /// The tests of the recorded counts rely on this one.
 #[test]
 fn the_projects_own_conditions_keep_the_symmetry() {
-    const ADVICE: &str = "add a new claim or witness to SYMMETRIC, if it meets the rule there";
+    const ADVICE: &str = "see the test `the_conditions_are_the_vetted_ones`";
     let has_users_record = PROPERTIES.iter().any(|it| !it.is_claimed());
 
     for scenario in Scenario::all().filter(|it| !it.is_sampled()) {
@@ -499,7 +499,10 @@ fn a_check_without_a_step_is_no_evidence_for_refines() {
         assert!(outcome.says(REFINES, Verdict::Unwitnessed));
 
         let text = report(outcome, Bug::None);
-        assert!(text.ends_with("no property was ever at stake, so this shows little."), "{text}");
+        assert!(
+            text.ends_with("Failed: No property was ever at stake, so nothing was tested."),
+            "{text}"
+        );
         assert!(!text.contains(" 1 states"), "{text}");
     }
 }

@@ -45,19 +45,7 @@ pub(super) struct ResourceArguments {
 const ALONE: [&str; 5] = ["simulate", "stateright", "record", "all", "deep"];
 
 fn size(text: &str) -> Result<u64, String> {
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let factor: Option<f64> = match unit.to_lowercase().as_str() {
-        "m" | "mib" => Some(2f64.powi(20)),
-        "g" | "gib" => Some(2f64.powi(30)),
-        "t" | "tib" => Some(2f64.powi(40)),
-        "mb" => Some(1e6),
-        "gb" => Some(1e9),
-        "tb" => Some(1e12),
-        _ => None,
-    };
-
-    let number: Option<f64> = number.trim().parse().ok();
-    let bytes = number.zip(factor).map(|(number, factor)| (number * factor) as u64);
+    let bytes = quorate_checker::search::usable_memory::parse_size(text);
     bytes.filter(|bytes| *bytes >= LEAST_MEMORY).ok_or_else(|| {
         format!(
             "give a size with its unit, such as 512MiB or 8GiB, of at least {}MiB",

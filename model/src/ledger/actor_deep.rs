@@ -7,15 +7,21 @@ use super::ActorResults;
 use super::actor_model::Scenario;
 use super::results::SPECIFICATION;
 
+/// The hash of the actor model and of the monitor, as this program was built with them.
+pub const ACTOR_MODEL: &str = env!("QUORATE_ACTORS_HASH");
+
 /// The record of the searches with two messages in flight.
 #[derive(Deserialize)]
 pub struct DeepActorResults {
     /// The hash of the specification that was searched.
     specification: String,
+    /// The hash of the actor model that searched it. A record without one is outdated.
+    #[serde(default)]
+    model: String,
     scenarios: Vec<DeepSearch>,
 }
 
-/// The actor model has no hash. Instead, a change of that model shows in the default search.
+/// One search, and the default search of the same scenario.
 #[derive(Deserialize)]
 struct DeepSearch {
     #[serde(flatten)]
@@ -31,7 +37,7 @@ impl DeepActorResults {
         serde_json::from_str(include_str!("../../actors-deep.json")).expect("a test reads the file")
     }
 
-    /// Whether the specification or a default search has changed since the record was made.
+    /// Whether the specification, the actor model or a default search has changed since the record was made.
     #[must_use]
     pub fn is_outdated(&self) -> bool {
         let defaults = ActorResults::built_in().scenarios;
@@ -41,7 +47,9 @@ impl DeepActorResults {
                 .any(|it| it.bounds == deep.default_bounds && it.states == deep.default_states)
         };
 
-        self.specification != SPECIFICATION || !self.scenarios.iter().all(is_unchanged)
+        self.specification != SPECIFICATION
+            || self.model != ACTOR_MODEL
+            || !self.scenarios.iter().all(is_unchanged)
     }
 
     /// Where this property holds.

@@ -33,7 +33,7 @@ use quorate_testbed::rules::mutants::Mutation;
 use quorate_testbed::server::narrate::counted;
 
 #[doc(hidden)]
-pub use actor_deep::DeepActorResults;
+pub use actor_deep::{ACTOR_MODEL, DeepActorResults};
 pub use actor_model::ActorResults;
 pub use claim::{commands, rows, summary};
 use matrix::Matrix;

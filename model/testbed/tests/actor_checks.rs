@@ -86,7 +86,8 @@ fn the_table_of_scenarios_has_the_bounds_of_the_code() {
             ("command", scenario.commands != Some(0)),
             ("slow disk", scenario.has_slow_disks),
             ("snapshot", scenario.has_snapshots),
-            ("lease", scenario.ticks > 0),
+            ("lease", scenario.params.lease.is_some()),
+            ("clocks", scenario.ticks > 0 && scenario.params.lease.is_none()),
             ("Read-Index", scenario.reads != Some(0)),
         ] {
             assert_eq!(row[1].contains(word), has_it, "{word} in {}", scenario.name);
@@ -280,12 +281,14 @@ fn symmetry_loses_no_class_of_states_in_larger_scenarios() {
 #[test]
 #[ignore = "slow: .ci/long actor-scenarios"]
 fn symmetry_loses_no_class_of_states_with_rarer_steps() {
-    for name in ["repeat", "gap", "swap", "demote", "install", "reread", "expire"] {
+    for name in
+        ["repeat", "gap", "swap", "demote", "install", "reread", "expire", "promise", "narrow"]
+    {
         assert_loses_no_class_of_states(named(name));
     }
 
     // Each server has a part of its own in these, and no crash or read is counted.
-    for name in ["late", "eight", "transfer", "alone", "compact"] {
+    for name in ["late", "eight", "transfer", "alone", "compact", "evict", "mixed"] {
         assert_eq!(compare_with_plain_search(named(name)), 0, "{name}");
     }
 }

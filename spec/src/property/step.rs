@@ -234,7 +234,12 @@ pub fn match_index_monotonic(before: &Node, after: &Node) -> bool {
 /// Only an answer of a peer in the leader's term renews that peer's contact. A new leader starts
 /// with the contacts of the servers that voted for it (§6.2).
 #[must_use]
-pub(crate) fn check_quorum_sound(params: &Params, before: &Node, input: &Input, after: &Node) -> bool {
+pub(crate) fn check_quorum_sound(
+    params: &Params,
+    before: &Node,
+    input: &Input,
+    after: &Node,
+) -> bool {
     let Role::Leader(is) = after.role() else { return true };
     let mut contacts = is.peers.iter().map(|(id, peer)| (*id, peer.last_contact));
     let Role::Leader(was) = before.role() else {

@@ -18,14 +18,14 @@ With a BUG, the default scenario is one that catches it.
 For the property Refines, a monitor compares each step with the proof. Another
 PROPERTY turns the monitor off. So does a BUG, unless you name Refines.
 `explore` serves the run in Stateright's Explorer, if the search finds one.
-Without a BUG and a run, it serves a scenario from its start.
+Otherwise, unless the check fails, it serves a scenario from its start.
 
 A family can stand for a SCENARIO. It has each change of voters within its
 bounds, and -v lists its scenarios. every-change is all but the large families.";
 
 const EXIT_CODES: &str = "\
-Exit codes: 0 passed, 1 a violation or a missing witness, 2 an error,
-3 incomplete: stopped at the time limit, or at the example of a witness.
+Exit codes: 0 passed, 1 a violation, a missing witness or an untested PROPERTY,
+2 an error, 3 incomplete: stopped at a limit, or at the example of a witness.
 After Ctrl-C, a check reports how far it came, and then ends by that signal.";
 
 const OTHER_CLUSTERS: &str = "\

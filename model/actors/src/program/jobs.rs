@@ -1,4 +1,4 @@
-//! Shares the threads among the searches of a check, and stops them at the time limit or at Ctrl-C.
+//! Shares the threads among the searches of a check, and stops them at a limit or at Ctrl-C.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -83,6 +83,8 @@ fn add_short_walk(interrupted: &mut Outcome, short: &Outcome) {
     if short.states > interrupted.states {
         interrupted.states = short.states;
         interrupted.walks = short.walks;
+        interrupted.depth = short.depth;
+        interrupted.coverage.clone_from(&short.coverage);
         interrupted.highest_term = short.highest_term;
     }
 }
@@ -178,18 +180,29 @@ impl Check<'_> {
     }
 
     fn search(&self, job: &Job, threads: usize) -> Outcome {
-        let Request { property: wanted, seed, .. } = *self.request;
         let scenario = if job.is_short { short_walk(job.scenario) } else { job.scenario };
 
         let progress = |stage, states| {
             job.note(stage, states);
             self.interruption.get().copied().map_or(ControlFlow::Continue(()), ControlFlow::Break)
         };
-        let near_states = if has_wider_bound(&scenario) { NEAR_STATES } else { 0 };
-        let search =
-            Search { wanted, seed, threads, near_states, progress: &progress, ..Search::default() };
+        let usual = Search::default();
+        let search = Search {
+            wanted: self.request.property,
+            seed: self.request.seed(),
+            threads,
+            near_states: if has_wider_bound(&scenario) { NEAR_STATES } else { 0 },
+            memory: self.request.memory.or(usual.memory),
+            counts_steps: self.request.coverage,
+            progress: &progress,
+            ..usual
+        };
 
         let mut outcome = search.run(&self.request.model(scenario));
+        if let Some(cause) = outcome.interruption {
+            // A search notices the memory limit itself. That limit ends the whole check too.
+            self.interrupt(cause);
+        }
         outcome.scenario.steps = job.scenario.steps;
         outcome
     }

@@ -2,7 +2,7 @@
 
 use quorate_actors::Bug;
 use quorate_actors::results::{Report, no_harm_found, steps};
-use quorate_actors::search::Outcome;
+use quorate_actors::search::{Coverage, Depth, Outcome, StepCounts};
 use serde_json::{Map, Value, json};
 
 use crate::tables::word;
@@ -49,10 +49,28 @@ fn common_fields(outcome: &Outcome) -> Value {
         json!({ "property": run.property, "steps": steps(scenario, run), "story": story })
     });
 
-    json!({
+    let mut fields = json!({
         "name": scenario.name,
         "bounds": scenario.to_string(),
         "properties": Map::from_iter(verdicts),
         "run": run,
-    })
+    });
+    if outcome.interruption.is_some() {
+        let Depth { complete, longest } = outcome.depth;
+        fields["depth"] = json!({ "complete": complete, "longest": longest });
+    }
+    if let Some(coverage) = &outcome.coverage {
+        fields["coverage"] = counts_of(coverage);
+        fields["never_taken"] = outcome.never_taken().iter().map(ToString::to_string).collect();
+    }
+    fields
+}
+
+fn counts_of(coverage: &Coverage) -> Value {
+    let mut steps = Map::new();
+    for (kind, StepCounts { taken, changed, left_out }) in &coverage.steps {
+        let counts = json!({ "taken": taken, "changed": changed, "left_out": left_out });
+        steps.insert(kind.to_string(), counts);
+    }
+    steps.into()
 }

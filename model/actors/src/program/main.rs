@@ -77,8 +77,7 @@ fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
     explorer::leave_working_directory();
     let listener = explorer::reserve(request.address())?;
 
-    let has_no_bug = request.bug == Bug::None;
-    if has_no_bug && request.property.is_none() {
+    if request.only_opens() {
         explorer::serve(request.scenario_to_open(), request.bug, None, None, listener)?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -91,14 +90,14 @@ fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
     }
 
     print(&report, request)?;
-    if has_no_bug && report.has_passed() {
+    if report.has_passed() {
         explorer::serve(request.scenario_to_open(), request.bug, None, None, listener)?;
     }
     Ok(exit_code(&report))
 }
 
 fn report<'a>(outcomes: &'a [Outcome], request: &Request) -> Report<'a> {
-    Report { outcomes, bug: request.bug, wanted: request.property, seed: request.seed }
+    Report { outcomes, bug: request.bug, wanted: request.property, seed: request.seed() }
 }
 
 fn print(report: &Report, request: &Request) -> io::Result<()> {
@@ -139,7 +138,7 @@ fn note_on_symmetry(report: &Report, request: &Request) -> Option<&'static str> 
     if searched.into_iter().all(|it| uses_symmetry(&request.model(it))) {
         request.verbose.then_some("States that differ only in the names of servers count once.")
     } else {
-        Some("Your own property or witness has turned the symmetry reduction off.")
+        Some("Your own or edited condition has turned the symmetry reduction off.")
     }
 }
 

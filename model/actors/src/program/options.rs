@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use quorate_actors::results::grouped;
+use quorate_actors::search::{parse_size, usable_memory};
 
 use crate::files;
 use crate::request::Request;
@@ -62,6 +63,12 @@ pub(crate) const OPTIONS: &[Flag] = &[
         set: |request, text| store(&mut request.time_limit, time_limit(text)?),
     },
     Flag {
+        names: &["--memory"],
+        value: Some("SIZE"),
+        about: "ends it at this size. The default is 3/4 of what is free",
+        set: |request, text| store(&mut request.memory, memory(text)?),
+    },
+    Flag {
         names: &["--threads"],
         value: Some("N"),
         about: "limits the whole check. The default is one for each core",
@@ -78,6 +85,12 @@ pub(crate) const OPTIONS: &[Flag] = &[
         value: None,
         about: "adds all bounds, and a table of all verdicts",
         set: |request, _| store(&mut request.verbose, true),
+    },
+    Flag {
+        names: &["--coverage"],
+        value: None,
+        about: "adds how often each timer and message changed a server",
+        set: |request, _| store(&mut request.coverage, true),
     },
     Flag {
         names: &["--json"],
@@ -135,6 +148,15 @@ fn time_limit(text: &str) -> Result<Instant, &'static str> {
     let limit = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let end = limit.and_then(|limit| Instant::now().checked_add(limit));
     end.ok_or("a number of seconds above 0, such as 60")
+}
+
+/// A limit near all that the process can have would come too late for a report.
+fn memory(text: &str) -> Result<u64, &'static str> {
+    let size = parse_size(text).filter(|bytes| *bytes >= 1 << 20);
+    let size = size.ok_or("a size with its unit, such as 512MiB or 8GiB")?;
+
+    let usable = usable_memory().ok_or("Linux, which reports the memory of a process")?;
+    Ok(size.min(usable / 10 * 9))
 }
 
 fn address(text: &str) -> Result<String, &'static str> {

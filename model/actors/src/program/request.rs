@@ -26,13 +26,15 @@ pub(crate) struct Request {
     pub(crate) words: Vec<String>,
     pub(crate) bug: Bug,
     pub(crate) property: Option<&'static str>,
-    pub(crate) seed: u64,
+    pub(crate) seed: Option<u64>,
     pub(crate) time_limit: Option<Instant>,
+    pub(crate) memory: Option<u64>,
     pub(crate) threads: usize,
     pub(crate) deep: bool,
     pub(crate) explore: bool,
     pub(crate) json: bool,
     pub(crate) verbose: bool,
+    pub(crate) coverage: bool,
 }
 
 /// The bounds that replace those of each scenario.
@@ -57,13 +59,15 @@ impl Request {
             words: Vec::new(),
             bug: Bug::None,
             property: None,
-            seed: DEFAULT_SEED,
+            seed: None,
             time_limit: None,
+            memory: None,
             threads: thread::available_parallelism().map_or(1, usize::from),
             deep: false,
             explore: false,
             json: false,
             verbose: false,
+            coverage: false,
         };
 
         let mut words = words.iter().map(String::as_str);
@@ -81,6 +85,9 @@ impl Request {
             request.deepen()?;
         }
         request.check_combination()?;
+        if request.explore {
+            request.check_explore()?;
+        }
         Ok(request)
     }
 
@@ -111,6 +118,15 @@ impl Request {
         let known = if self.deep { DEEP } else { &SCENARIOS };
         let default = *known.iter().find(|it| it.name == "remove").expect("the scenario exists");
         self.bounds.applied_to(self.named.first().copied().unwrap_or(default))
+    }
+
+    pub(crate) fn seed(&self) -> u64 {
+        self.seed.unwrap_or(DEFAULT_SEED)
+    }
+
+    /// Whether `explore` serves a scenario from its start, without a search.
+    pub(crate) fn only_opens(&self) -> bool {
+        self.explore && self.bug == Bug::None && self.property.is_none()
     }
 
     pub(crate) fn address(&self) -> &str {
@@ -199,9 +215,39 @@ impl Request {
             return Err("--steps is for random walks, such as walk3. A search visits every state.");
         }
 
+        if self.seed.is_some() && !scenarios.iter().any(Scenario::is_sampled) {
+            return Err("--seed is for random walks, such as walk3. A search visits every state.");
+        }
+
         // Stateright keeps a whole run for each open state, so deep searches use up the memory in seconds.
         if scenarios.iter().any(|it| !it.is_sampled() && it.max_term > Term(10)) {
             return Err("A search takes at most 10 terms. For more, name a walk, such as race3.");
+        }
+        Ok(())
+    }
+
+    /// Refuses what a page would ignore.
+    fn check_explore(&self) -> Result<(), String> {
+        if self.verbose || self.coverage {
+            return Err("-v and --coverage add to a report. Leave them out, or `explore`.".into());
+        }
+        if !self.only_opens() {
+            return Ok(());
+        }
+
+        if let [first, second, ..] = self.named[..] {
+            return Err(format!(
+                "`explore` opens one scenario, but you have named `{}` and `{}`. Name only one, or add a \
+                 bug or a property to search for.",
+                first.name, second.name
+            ));
+        }
+
+        let has_limit = self.time_limit.is_some() || self.memory.is_some();
+        if has_limit || self.seed.is_some() || self.bounds.steps.is_some() {
+            return Err("--time-limit, --memory, --seed and --steps need a search. Add a bug or a property, \
+                 or leave them out."
+                .into());
         }
         Ok(())
     }

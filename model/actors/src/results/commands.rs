@@ -37,7 +37,7 @@ pub(super) fn arguments(scenario: &Scenario, bug: Bug, seed: u64) -> String {
     let mut words = vec![scenario.name.to_owned()];
     words.extend(name_of(bug));
     words.extend(changed_bounds(scenario));
-    if seed != DEFAULT_SEED {
+    if seed != DEFAULT_SEED && scenario.is_sampled() {
         words.push(format!("--seed {seed}"));
     }
     words.join(" ")

@@ -98,7 +98,7 @@ impl Drawing<'_> {
         }
         self.y -= LINE / 2;
 
-        if self.scenario.params.lease.is_some() {
+        if self.scenario.ticks > 0 {
             self.legend(first);
         }
     }
@@ -110,6 +110,9 @@ impl Drawing<'_> {
             ("Green bar: a leader's lease", leases, LEASE),
             ("Orange bar: a server's promise not to vote", promises, PROMISE),
         ] {
+            if colour == LEASE && !self.scenario.has_leases() {
+                continue;
+            }
             self.advance(first, LINE);
             let until = until.map_or(String::new(), |it| format!(", at first until {it}"));
             self.note(&format!("{bar}{until}"), colour);

@@ -36,7 +36,7 @@ pub(super) fn facts(scenario: &Scenario, step: &[&Change], position: usize) -> S
     numbers_of_writes(change, &mut facts);
     storage(scenario, &change.new, &mut facts);
     peers(change, &mut facts);
-    times(&scenario.params, change, &mut facts);
+    times(&scenario.params_of(id), change, &mut facts);
 
     for Outgoing { to, message: content, .. } in later.iter().flat_map(|it| &it.effects.send) {
         facts.push(format!("Later in this step, {id:?} sends {to:?} {}.", message(content)));

@@ -3,6 +3,7 @@
 mod bounds;
 mod change;
 mod commands;
+mod coverage;
 mod deeds;
 mod diagram;
 mod facts;

@@ -1,12 +1,12 @@
 //! The scenarios that run only by name.
 
-use quorate_spec::{Duration, Term};
+use quorate_spec::{Duration, Params, Term};
 
 use super::{ANY_NUMBER, COARSE, FINE, PLAIN, group};
 use crate::Scenario;
 
 /// These take seconds.
-pub(super) const SMALL: [Scenario; 3] = [FIVE, RESTART, OVERTAKE];
+pub(super) const SMALL: [Scenario; 4] = [FIVE, RESTART, OVERTAKE, LAG];
 
 /// These take up to minutes.
 pub const LARGE: [Scenario; 5] = [SHRINK, GROW, OUTAGE, CROSS, NEWCOMER];
@@ -51,6 +51,24 @@ const OVERTAKE: Scenario = Scenario {
     max_term: Term(1),
     in_flight: 2,
     max_candidates: Some(2),
+    ..PLAIN
+};
+
+/// A command and a second term leave a new server so far behind that it may not become a voter yet.
+const LAG: Scenario = Scenario {
+    name: "lag",
+    witnesses: &["ChangeAwaitsVoter", "CommandCommitted", "ChangeCompleted"],
+    servers: group(&[0, 1]),
+    voters: group(&[0]),
+    new_voters: Some(group(&[0, 1])),
+    led: true,
+    max_term: Term(2),
+    in_flight: 1,
+    crashes: Some(1),
+    commands: Some(1),
+    params: Params { catch_up_lag: 1, ..PLAIN.params },
+    batch: Some(1),
+    is_lossy: false,
     ..PLAIN
 };
 

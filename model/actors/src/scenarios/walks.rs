@@ -1,12 +1,12 @@
 //! The bounds of the random walks, which no search could exhaust.
 
-use quorate_spec::Term;
+use quorate_spec::{Duration, Params, Term};
 
-use super::{ANY_NUMBER, FINE, NO_LEASE, PLAIN, group};
+use super::{ANY_NUMBER, FINE, FINE_WITHOUT_LEASE, NO_LEASE, PLAIN, group};
 use crate::Scenario;
 
 /// What the program and the tests sample by default.
-pub const WALKS: [Scenario; 4] = [WALK3, WALK5, RACE3, RACE5];
+pub const WALKS: [Scenario; 5] = [WALK3, WALK5, RACE3, RACE5, CLOCK3];
 
 /// The base of every walk. A walk may ask for any members, and limits no behaviour.
 const WALK: Scenario = Scenario {
@@ -66,5 +66,17 @@ const RACE5: Scenario = Scenario {
     params: NO_LEASE,
     ticks: 0,
     steps: 400_000,
+    ..WALK
+};
+
+/// Three voters with clocks and no lease, as nodes run by default. A heartbeat is due every second tick.
+const CLOCK3: Scenario = Scenario {
+    name: "clock3",
+    witnesses: &["RivalOfHeardLeader", "LeaderLags", "LogsConflict"],
+    servers: group(&[0, 1, 2]),
+    voters: group(&[0, 1, 2]),
+    params: Params { heartbeat_interval: Duration(2), ..FINE_WITHOUT_LEASE },
+    ticks: 200,
+    steps: 100_000,
     ..WALK
 };

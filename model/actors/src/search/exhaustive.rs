@@ -2,22 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-use super::outcome::{Findings, Run};
+use super::outcome::{Depth, Findings, Run};
 use super::shorten::shorten;
-use super::{Searcher, Sightings, Stage, decides, is_safety};
+use super::{Coverage, Searcher, Sightings, Stage, decides, is_safety};
 use crate::symmetry::symmetry_of;
 use crate::{Action, RaftModel, Setup};
 
 /// Stateright's own time limit does not stop a search with one thread. A property of this name does.
 /// The null character keeps it apart from the names that users choose.
 const STOP: &str = "\0stop";
+
+const UNPOISONED: &str = "no thread panics with this lock";
 
 /// The way on which Stateright has reached a goal. It has many detours.
 struct LongRun {
@@ -51,7 +53,7 @@ impl Searcher<'_> {
             return (repeated, long_run);
         }
 
-        // The time limit has ended the repeat. The panic still counts, and so does a violation.
+        // A limit has ended the repeat. The panic still counts, and so does a violation.
         let (mut findings, _) = or_panic(first);
         findings.include(&repeated);
         (findings, None)
@@ -64,10 +66,13 @@ impl Searcher<'_> {
         threads: usize,
         stage: Stage,
     ) -> thread::Result<(Findings, Option<LongRun>)> {
-        let watched = self.watched(model);
-        let Setup { sightings, is_stopped, .. } = watched.cfg.clone();
+        if self.is_stopped(stage, 0) {
+            return Ok((Findings::default(), None));
+        }
+
+        let watched = self.watched(model, stage);
+        let Setup { sightings, is_stopped, coverage, .. } = watched.cfg.clone();
         let ends = self.goals(model).map(|goal| goal.name).chain([STOP]).collect();
-        is_stopped.store(self.is_stopped(stage, 0), Ordering::Relaxed);
 
         // Only Stateright's depth-first search knows symmetry.
         let mut builder = watched.checker().threads(threads);
@@ -79,17 +84,17 @@ impl Searcher<'_> {
         // When one thread ends or panics, Stateright ends the others.
         let handles = checker.handles();
         while !handles.iter().all(JoinHandle::is_finished) {
-            thread::sleep(Duration::from_millis(10));
             if self.is_stopped(stage, checker.unique_state_count()) {
                 is_stopped.store(true, Ordering::Relaxed);
             }
+            thread::sleep(Duration::from_millis(5));
         }
         for handle in handles {
             handle.join()?;
         }
 
         let mut paths = checker.discoveries();
-        let is_interrupted = paths.remove(STOP).is_some();
+        paths.remove(STOP);
         let mut decided = BTreeSet::from_iter(paths.keys().copied());
         decided.extend(sightings.decided().map(|witness| witness.name));
 
@@ -97,30 +102,53 @@ impl Searcher<'_> {
             let actions = paths.remove(goal.name)?.into_actions();
             Some(LongRun { goal: goal.clone(), actions })
         });
-        let is_complete = long_run.is_none() && !is_interrupted;
+        let is_complete = long_run.is_none() && !is_stopped.load(Ordering::Relaxed);
 
         let states = checker.unique_state_count();
-        Ok((Findings { decided, states, run: None, is_complete }, long_run))
+        let coverage = coverage.map(|counts| counts.lock().expect(UNPOISONED).clone());
+
+        // Stateright gives the first state the depth 1.
+        let depth = Depth { complete: 0, longest: checker.max_depth().saturating_sub(1) };
+        Ok((Findings { decided, states, run: None, is_complete, depth, coverage }, long_run))
     }
 
-    /// The model with the property [`STOP`], which also notes the witnesses. Stateright would store
-    /// a new path for each state that shows a witness. It still judges all properties itself.
-    fn watched(&self, model: &RaftModel) -> RaftModel {
+    /// The model with the property [`STOP`], which also notes the witnesses and counts the steps.
+    /// Stateright would store a new path for each state that shows a witness.
+    /// It still judges all properties itself.
+    fn watched(&self, model: &RaftModel, stage: Stage) -> RaftModel {
         let all = model.properties.iter().cloned();
         let (judged, witnesses) = all.partition(|it| is_safety(it) || self.is_goal(it));
 
         let sightings = Arc::new(Sightings::of(witnesses));
-        let cfg = Setup { sightings, ..Setup::new(model.cfg.scenario) };
+        let coverage = self.new_coverage(model, stage).map(|counts| Arc::new(Mutex::new(counts)));
+        let cfg = Setup {
+            sightings,
+            coverage,
+            boundary: model.within_boundary,
+            ..Setup::new(model.cfg.scenario)
+        };
 
         let mut watched = RaftModel { cfg, properties: judged, ..model.clone() };
+
+        // Stateright looks for an end only after 1,500 states, whose successors can take gigabytes.
+        watched.within_boundary = |setup, state| {
+            !setup.is_stopped.load(Ordering::Relaxed) && (setup.boundary)(setup, state)
+        };
+
         watched.properties.push(Property::sometimes(STOP, |model: &RaftModel, state| {
             model.cfg.sightings.note(model, state);
-            model.cfg.is_stopped.load(Ordering::Relaxed)
+
+            let is_stopped = model.cfg.is_stopped.load(Ordering::Relaxed);
+            if let Some(total) = model.cfg.coverage.as_ref().filter(|_| !is_stopped) {
+                let counts = Coverage::of_state(model, state);
+                total.lock().expect(UNPOISONED).add(&counts);
+            }
+            is_stopped
         }));
         watched
     }
 
-    /// `None` at the time limit, because no command could find a half-shortened run again.
+    /// `None` after an interruption, because no command could find a half-shortened run again.
     fn short_run(&self, model: &RaftModel, long_run: LongRun) -> Option<Run> {
         let near = self.breadth_first(model, self.search.most_states, Stage::Shorten);
         if near.run.is_some() {

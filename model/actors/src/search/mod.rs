@@ -2,10 +2,12 @@
 //!
 //! `exhaustive.rs` calls Stateright, and only that search can say that a property holds. `outcome.rs`
 //! decides the verdicts, and `refusals.rs` checks the question first.
-//! The other files look for runs, and shorten them.
+//! The other files look for runs, shorten them, count their steps, and watch the memory.
 
+mod coverage;
 mod exhaustive;
 mod harm;
+mod memory;
 mod outcome;
 mod partial;
 mod refusals;
@@ -20,9 +22,12 @@ use stateright::{Expectation, Property};
 
 use crate::names::built_in;
 use crate::{REFINES, RaftModel, State};
+pub use coverage::{Coverage, StepCounts, StepKind};
 pub use harm::SearchForHarm;
+use memory::MemoryGauge;
+pub use memory::{parse_size, usable_memory};
 use outcome::Findings;
-pub use outcome::{Outcome, Run, Verdict};
+pub use outcome::{Depth, Outcome, Run, Verdict};
 pub(crate) use sightings::Sightings;
 
 /// The seed of the walks, unless the user chooses another.
@@ -48,6 +53,11 @@ pub struct Search<'a> {
     pub near_states: usize,
     /// After a failure: how far to look for the shortest run, and for the harm of a rejected step.
     pub most_states: usize,
+    /// The search ends when the process has more bytes in memory. The default is three quarters of
+    /// [`usable_memory`]. Only Linux reports either number.
+    pub memory: Option<u64>,
+    /// Whether the outcome gets a [`Coverage`]. Each step is then computed twice.
+    pub counts_steps: bool,
     /// Gets the number of states in the present stage. To end the search, it returns `Break`.
     pub progress: &'a dyn Fn(Stage, usize) -> ControlFlow<Interruption>,
 }
@@ -59,12 +69,15 @@ pub enum Interruption {
     TimeLimit,
     /// The user has ended it.
     CtrlC,
+    /// The process has had more than so many bytes in memory.
+    MemoryLimit(u64),
 }
 
 /// A [`Search`] while it runs.
 struct Searcher<'a> {
     search: Search<'a>,
     interruption: Cell<Option<Interruption>>,
+    memory: MemoryGauge,
 }
 
 /// What a search is doing.
@@ -89,6 +102,8 @@ impl Default for Search<'_> {
             threads: 1,
             near_states: 0,
             most_states: MOST_STATES,
+            memory: memory::default_limit(),
+            counts_steps: false,
             progress: &|_, _| ControlFlow::Continue(()),
         }
     }
@@ -121,10 +136,13 @@ impl Search<'_> {
     ///   built-in name that the model lacks is [`Verdict::Unchecked`].
     /// - If the first state is outside the bounds.
     /// - If the model's servers, network or crashes differ from its scenario.
+    /// - If the scenario has a lease but no clocks.
     pub fn run(&self, model: &RaftModel) -> Outcome {
         refusals::assert_can_judge(model, self.wanted);
 
-        let mut outcome = Searcher { search: *self, interruption: Cell::new(None) }.outcome(model);
+        let searcher =
+            Searcher { search: *self, interruption: Cell::new(None), memory: MemoryGauge::new() };
+        let mut outcome = searcher.outcome(model);
 
         // Each built-in property has a verdict already, but a witness only if the model has it.
         if let Some(name) = self.wanted.and_then(built_in)
@@ -178,9 +196,23 @@ impl Searcher<'_> {
         self.search.wanted.map_or(is_safety(property), |name| name == property.name)
     }
 
+    /// A breadth-first search keeps whole states. It ends early, to leave room for Stateright's search.
+    fn has_used_half_of_the_memory(&self) -> bool {
+        self.search.memory.is_some_and(|limit| self.memory.exceeds(limit / 2))
+    }
+
+    /// Empty counts, if this stage counts its steps. The later stages only prepare a run.
+    fn new_coverage(&self, model: &RaftModel, stage: Stage) -> Option<Coverage> {
+        let is_counted = self.search.counts_steps && matches!(stage, Stage::First | Stage::Repeat);
+        is_counted.then(|| Coverage::new(model))
+    }
+
     /// Also reports the progress.
     fn is_stopped(&self, stage: Stage, states: usize) -> bool {
-        let present = (self.search.progress)(stage, states).break_value();
+        let exceeded = self.search.memory.filter(|limit| self.memory.exceeds(*limit));
+        let asked = (self.search.progress)(stage, states).break_value();
+
+        let present = asked.or(exceeded.map(Interruption::MemoryLimit));
         self.interruption.set(self.interruption.get().or(present));
         self.interruption.get().is_some()
     }

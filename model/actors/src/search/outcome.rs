@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_spec::Term;
 use stateright::{Model, Path, Property};
 
-use super::{Interruption, SearchForHarm, decides, is_safety};
+use super::{Coverage, Interruption, SearchForHarm, StepKind, decides, is_safety};
 use crate::origin::is_original;
 use crate::results::story;
 use crate::{Action, Invariant, PROPERTIES, REFINES, RaftModel, Scenario, State, with_monitor};
@@ -30,6 +30,30 @@ pub struct Outcome {
     pub run: Option<Run>,
     /// What ended the search before it had a run, unless the search came to its end.
     pub interruption: Option<Interruption>,
+    /// How deep the search got. That depends on its threads, unlike the rest of a complete outcome.
+    pub depth: Depth,
+    /// How often the search took each step, if it was asked to count them.
+    pub coverage: Option<Coverage>,
+}
+
+/// How deep a search got, in steps from the first state.
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
+pub struct Depth {
+    /// A breadth-first search has judged every state that so many steps can reach. Otherwise 0.
+    pub complete: usize,
+    /// The longest run that the search has followed.
+    pub longest: usize,
+}
+
+impl Depth {
+    /// How deep both searches got together.
+    #[must_use]
+    pub fn max(self, other: Depth) -> Depth {
+        Depth {
+            complete: self.complete.max(other.complete),
+            longest: self.longest.max(other.longest),
+        }
+    }
 }
 
 /// What a search says about a property or a witness.
@@ -112,6 +136,13 @@ impl Outcome {
         self.verdicts.contains(&(name, verdict))
     }
 
+    /// The steps that the scenario enables but never takes. Only a complete search that has counted its
+    /// steps knows any.
+    pub fn never_taken(&self) -> Vec<StepKind> {
+        let complete = self.coverage.iter().filter(|_| self.is_complete());
+        complete.flat_map(Coverage::never_taken).collect()
+    }
+
     /// Takes only the violations from another search of the same scenario.
     pub fn add_violations_of(&mut self, other: &Outcome) {
         for (name, verdict) in &mut self.verdicts {
@@ -131,13 +162,20 @@ pub(super) struct Findings {
     pub(super) run: Option<Run>,
     /// Whether these are all states of the scenario, or all steps of its walks.
     pub(super) is_complete: bool,
+    pub(super) depth: Depth,
+    pub(super) coverage: Option<Coverage>,
 }
 
 impl Findings {
     /// Adds what another search of the same scenario has decided.
     pub(super) fn include(&mut self, other: &Findings) {
         self.decided.extend(&other.decided);
-        self.states = self.states.max(other.states);
+        self.depth = self.depth.max(other.depth);
+
+        if other.states > self.states {
+            self.states = other.states;
+            self.coverage.clone_from(&other.coverage);
+        }
     }
 
     pub(super) fn judge(
@@ -179,6 +217,8 @@ impl Findings {
             verdicts,
             interruption: interruption.filter(|_| self.run.is_none() && !self.is_complete),
             run: self.run,
+            depth: self.depth,
+            coverage: self.coverage,
         }
     }
 

@@ -3,10 +3,10 @@
 use quorate_spec::Term;
 use stateright::Property;
 
-use super::outcome::{Findings, Outcome, Run};
+use super::outcome::{Depth, Findings, Outcome, Run};
 use super::shorten::shorten;
 use super::shortest::{End, shortest};
-use super::{Searcher, Sightings, Stage, decides};
+use super::{Coverage, Searcher, Sightings, Stage, decides};
 use crate::walk::sample;
 use crate::{RaftModel, State, servers_of};
 
@@ -14,14 +14,26 @@ impl Searcher<'_> {
     /// Looks for a shortest run to a goal, within so many states.
     pub(super) fn breadth_first(&self, model: &RaftModel, most: usize, stage: Stage) -> Findings {
         let mut visits = Visits::new(self, model, stage);
+        let mut coverage = self.new_coverage(model, stage);
+        let mut longest = 0;
 
-        match shortest(model, most, &mut |state| visits.ends_at(state)) {
+        let end = shortest(model, most, &mut |state, depth| {
+            longest = depth;
+            if let Some(total) = &mut coverage {
+                total.add(&Coverage::of_state(model, state));
+            }
+            visits.ends_at(state) || self.has_used_half_of_the_memory()
+        });
+
+        let depth = Depth { complete: longest.saturating_sub(1), longest };
+        let findings = Findings { depth, coverage, ..visits.findings() };
+        match end {
             End::Run(actions) => {
                 let run = visits.reached_goal().map(|goal| Run::of(model, [goal], &actions));
-                Findings { run, ..visits.findings() }
+                Findings { run, ..findings }
             }
-            End::AllStates => Findings { is_complete: true, ..visits.findings() },
-            End::Limit => visits.findings(),
+            End::AllStates => Findings { is_complete: true, ..findings },
+            End::Limit => findings,
         }
     }
 
@@ -29,7 +41,8 @@ impl Searcher<'_> {
         let mut visits = Visits::new(self, model, stage);
         let mut highest_term = Term(0);
 
-        let sample = sample(model, self.search.seed, &mut |state| {
+        let coverage = self.new_coverage(model, stage);
+        let sample = sample(model, self.search.seed, coverage, &mut |state| {
             highest_term =
                 servers_of(state).map(|s| s.node.current_term()).fold(highest_term, Term::max);
             visits.ends_at(state)
@@ -41,7 +54,9 @@ impl Searcher<'_> {
             Run::of(model, [goal], &actions)
         });
 
-        let findings = Findings { run, is_complete, ..visits.findings() };
+        let depth = Depth { complete: 0, longest: sample.longest };
+        let coverage = sample.coverage;
+        let findings = Findings { run, is_complete, depth, coverage, ..visits.findings() };
         Outcome {
             states: sample.steps,
             walks: sample.walks,
@@ -69,7 +84,7 @@ impl<'a> Visits<'a> {
         Visits { search, model, stage, sightings: Sightings::of(properties), states: 0 }
     }
 
-    /// Notes what this state decides. A goal ends the search, and so does the time limit.
+    /// Notes what this state decides. A goal ends the search, and so does an interruption.
     fn ends_at(&mut self, state: &State) -> bool {
         self.states += 1;
 

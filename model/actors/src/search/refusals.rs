@@ -13,6 +13,11 @@ pub(super) fn assert_can_judge(model: &RaftModel, wanted: Option<&str>) {
          the wrong bounds. Change the scenario, and build a new model from it.",
         model.cfg.name
     );
+    assert!(
+        model.cfg.ticks > 0 || !model.cfg.has_leases(),
+        "`{}` has a lease but no clocks, so no lease would be checked. Raise its `ticks`.",
+        model.cfg.name
+    );
     assert_unambiguous(&model.properties);
 
     for Property { expectation, name, .. } in &model.properties {

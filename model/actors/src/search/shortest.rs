@@ -24,11 +24,12 @@ pub(super) enum End {
     Limit,
 }
 
-/// A shortest run to the goal, unless that lies behind more than `most_states`.
+/// A shortest run to the goal, unless that lies behind more than `most_states`. `is_goal` also gets
+/// the number of steps to its state.
 pub(super) fn shortest(
     model: &RaftModel,
     most_states: usize,
-    is_goal: &mut dyn FnMut(&State) -> bool,
+    is_goal: &mut dyn FnMut(&State, usize) -> bool,
 ) -> End {
     let representative = symmetry_of(model).unwrap_or(State::clone);
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
@@ -36,10 +37,10 @@ pub(super) fn shortest(
     let first = model.init_states().remove(0);
     let mut seen = HashSet::from([hasher.hash_one(representative(&first))]);
     let mut steps = Vec::new();
-    let mut queue = VecDeque::from([(first, None)]);
+    let mut queue = VecDeque::from([(first, None, 0)]);
 
-    while let Some((state, last_step)) = queue.pop_front() {
-        if is_goal(&state) {
+    while let Some((state, last_step, depth)) = queue.pop_front() {
+        if is_goal(&state, depth) {
             return End::Run(actions_up_to(&steps, last_step));
         }
         if seen.len() > most_states {
@@ -49,7 +50,7 @@ pub(super) fn shortest(
         for (action, next) in model.next_steps(&state) {
             let is_within = Model::within_boundary(model, &next);
             if is_within && seen.insert(hasher.hash_one(representative(&next))) {
-                queue.push_back((next, Some(steps.len())));
+                queue.push_back((next, Some(steps.len()), depth + 1));
                 steps.push(Step { action, before: last_step });
             }
         }

@@ -15,6 +15,7 @@ use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::actor::{Envelope, LossyNetwork};
 
 use crate::actor::{actor_id, node_id};
+use crate::search::Coverage;
 use crate::{Action, Group, Msg, RaftModel, Server, State, Timer, servers_of};
 use dice::Dice;
 use situations::situations;
@@ -50,25 +51,32 @@ const MOVES: [(Move, usize, usize); 16] = [
 pub(crate) struct Sample {
     pub(crate) walks: usize,
     pub(crate) steps: usize,
+    /// The most steps from the first state to a visited one.
+    pub(crate) longest: usize,
+    pub(crate) coverage: Option<Coverage>,
     /// The run to the state at which the visitor stopped.
     pub(crate) run: Option<Vec<Action>>,
 }
 
-/// Walks until the scenario's steps are used up, or until `stops_at` accepts a state.
+/// Walks until the scenario's steps are used up, or until `stops_at` accepts a state. Each step
+/// counts in `coverage`, if there is one.
 pub(crate) fn sample(
     model: &RaftModel,
     seed: u64,
+    coverage: Option<Coverage>,
     stops_at: &mut dyn FnMut(&State) -> bool,
 ) -> Sample {
+    let sample = Sample { walks: 0, steps: 0, longest: 0, coverage, run: None };
+
     let first = Place::first(model.init_states().remove(0));
     if stops_at(&first.state) {
-        return Sample { walks: 0, steps: 0, run: Some(Vec::new()) };
+        return Sample { run: Some(Vec::new()), ..sample };
     }
 
     // Without a first step, the walks would never use up their steps.
     let next_states = model.next_states(&first.state);
     if !next_states.iter().any(|next| Model::within_boundary(model, next)) {
-        return Sample { walks: 0, steps: 0, run: None };
+        return sample;
     }
 
     let mut walker = Walker {
@@ -79,7 +87,7 @@ pub(crate) fn sample(
         stalled: None,
         here: first.clone(),
         starts: Starts::new(first),
-        sample: Sample { walks: 0, steps: 0, run: None },
+        sample,
     };
 
     while walker.sample.steps < model.cfg.steps && walker.sample.run.is_none() {
@@ -249,12 +257,16 @@ impl Walker<'_> {
         let Some(state) = self.model.next_state(&self.here.state, action.clone()) else {
             return false;
         };
+        if let Some(coverage) = &mut self.sample.coverage {
+            coverage.count(self.model, &self.here.state, &action, &state);
+        }
         if !Model::within_boundary(self.model, &state) {
             return false;
         }
 
         self.here = self.here.then(action, state);
         self.sample.steps += 1;
+        self.sample.longest = self.sample.longest.max(self.here.depth);
 
         if (self.stops_at)(&self.here.state) {
             self.sample.run = Some(self.here.run());

@@ -4,7 +4,7 @@ use quorate_spec::{AppendOutcome, Body, Kind, RoleName, Term};
 
 use super::{Delivery, deliveries, is_candidate, newest_voters};
 use crate::properties::{
-    could_win, has_lease, hearers, is_heard, lags, newest_commit, pairs, rivals, term,
+    could_win, has_lease, hearers, is_heard, lags, newest_commit, rivals, term,
 };
 use crate::{Group, RaftModel, Server, State, servers_of};
 
@@ -40,8 +40,9 @@ pub(crate) fn rival_of_heard_leader(model: &RaftModel, state: &State) -> bool {
 
 /// A leader that may get a read does not know of a committed entry.
 pub(crate) fn leader_lags(model: &RaftModel, state: &State) -> bool {
-    let has_reads = model.cfg.params.lease.is_some() || model.cfg.reads != Some(0);
-    has_reads && pairs(state).any(|(leader, other)| leader.node.is_leader() && lags(leader, other))
+    let has_reads = |id| model.cfg.params_of(id).lease.is_some() || model.cfg.reads != Some(0);
+    let mut readers = servers_of(state).filter(|s| s.node.is_leader() && has_reads(s.node.id()));
+    readers.any(|leader| servers_of(state).any(|other| lags(leader, other)))
 }
 
 /// A server whose disk lacks a committed entry campaigns for a later term than that entry's.

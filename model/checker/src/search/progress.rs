@@ -1,12 +1,13 @@
 //! Says how far a running search has got, and how much memory the process uses.
 
 use std::fmt;
-use std::path::Path;
 use std::time::Instant;
 
 use quorate_testbed::server::narrate::{counted, grouped};
 
 use crate::search::breadth_first::SearchResult;
+use crate::search::usable_memory::bytes;
+pub use crate::search::usable_memory::resident_memory;
 
 /// How far a search or a simulation has got. It prints as one line.
 #[derive(Clone, Copy, Debug)]
@@ -76,21 +77,8 @@ impl fmt::Display for SearchProgress {
     }
 }
 
-/// The bytes that the process has in memory. Only Linux reports them.
-#[must_use]
-pub fn resident_memory() -> Option<u64> {
-    bytes("/proc/self/status", "VmRSS:")
-}
-
 /// The most that the process has had in memory.
 #[must_use]
 pub fn peak_memory() -> Option<u64> {
     bytes("/proc/self/status", "VmHWM:")
-}
-
-/// The size after `key` in a file of `/proc`.
-pub(super) fn bytes(file: impl AsRef<Path>, key: &str) -> Option<u64> {
-    let text = std::fs::read_to_string(file).ok()?;
-    let kib = text.lines().find_map(|line| line.strip_prefix(key)?.strip_suffix("kB"))?;
-    kib.trim().parse().ok().map(|kib: u64| kib << 10)
 }

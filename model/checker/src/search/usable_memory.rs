@@ -1,9 +1,9 @@
 //! Finds out how much memory the process may have, under each kind of limit that Linux has.
+//!
+//! `quorate-actors` compiles this file too, so it uses only the standard library.
 
 use std::fs::read_to_string;
 use std::path::Path;
-
-use super::progress::bytes;
 
 /// Where a version of control groups keeps its limits.
 struct CgroupVersion {
@@ -35,6 +35,30 @@ const NEVER_OVERCOMMIT: u64 = 2;
 
 /// The addresses that even a small check takes without using them.
 const RESERVED: u64 = 256 << 20;
+
+/// The bytes that the process has in memory. Only Linux reports them.
+#[must_use]
+pub fn resident_memory() -> Option<u64> {
+    bytes("/proc/self/status", "VmRSS:")
+}
+
+/// The bytes of a size with its unit, such as `512MiB` or `8GB`.
+#[must_use]
+pub fn parse_size(text: &str) -> Option<u64> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic)?);
+    let factor = match unit.to_lowercase().as_str() {
+        "m" | "mib" => 2f64.powi(20),
+        "g" | "gib" => 2f64.powi(30),
+        "t" | "tib" => 2f64.powi(40),
+        "mb" => 1e6,
+        "gb" => 1e9,
+        "tb" => 1e12,
+        _ => return None,
+    };
+
+    let number: f64 = number.trim().parse().ok()?;
+    Some((number * factor) as u64)
+}
 
 /// The most that the process could have in memory. Only Linux reports it.
 #[must_use]
@@ -97,4 +121,11 @@ fn groups(root: &Path, own: u64) -> Vec<u64> {
 fn number(file: &Path, key: &str) -> Option<u64> {
     let text = read_to_string(file).ok()?;
     text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
+}
+
+/// The size after `key` in a file of `/proc`.
+pub(super) fn bytes(file: impl AsRef<Path>, key: &str) -> Option<u64> {
+    let text = read_to_string(file).ok()?;
+    let kib = text.lines().find_map(|line| line.strip_prefix(key)?.strip_suffix("kB"))?;
+    kib.trim().parse().ok().map(|kib: u64| kib << 10)
 }

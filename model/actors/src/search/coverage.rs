@@ -1,0 +1,155 @@
+//! Counts how often a search takes each kind of step.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
+use std::sync::Arc;
+
+use quorate_spec::Kind;
+use stateright::Model;
+use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
+
+use crate::{Action, Msg, RaftModel, State, Timer};
+
+/// A step without its servers and contents.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum StepKind {
+    /// The [`Timer`] of this name fires.
+    Timer(&'static str),
+    /// Such a message of the protocol arrives.
+    Message(Kind),
+    /// A client's read arrives.
+    Read,
+    /// The network loses a message.
+    Loss,
+}
+
+/// How often one kind of step was possible. A timer that has no effect is no step.
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
+pub struct StepCounts {
+    /// The steps that stay within the bounds.
+    pub taken: usize,
+    /// Those of them that change a server. The others change at most the network.
+    pub changed: usize,
+    /// The steps that would exceed a bound.
+    pub left_out: usize,
+}
+
+/// The counts of each step that a scenario enables: its timers, each message that some step would send,
+/// and the loss of a message.
+#[derive(Clone, Default, PartialEq, Debug)]
+pub struct Coverage {
+    /// A search counts each step from each visited state. Walks count the steps that they try.
+    pub steps: BTreeMap<StepKind, StepCounts>,
+}
+
+impl Coverage {
+    /// The steps that the scenario enables, but that were never taken.
+    pub fn never_taken(&self) -> impl Iterator<Item = StepKind> {
+        self.steps.iter().filter(|(_, counts)| counts.taken == 0).map(|(kind, _)| *kind)
+    }
+
+    /// Adds the counts of another search.
+    pub fn add(&mut self, other: &Coverage) {
+        for (kind, counts) in &other.steps {
+            let sum = self.steps.entry(*kind).or_default();
+            sum.taken += counts.taken;
+            sum.changed += counts.changed;
+            sum.left_out += counts.left_out;
+        }
+    }
+
+    /// The counts before the first step.
+    pub(crate) fn new(model: &RaftModel) -> Coverage {
+        let timers = model.cfg.servers.ids().flat_map(|id| model.cfg.timers(id));
+        let loss = model.cfg.is_lossy.then_some(StepKind::Loss);
+
+        let kinds = timers.map(StepKind::of_timer).chain(loss);
+        Coverage { steps: kinds.map(|kind| (kind, StepCounts::default())).collect() }
+    }
+
+    /// The counts of all steps from this state.
+    pub(super) fn of_state(model: &RaftModel, state: &State) -> Coverage {
+        let mut coverage = Coverage::default();
+        for (action, next) in model.next_steps(state) {
+            coverage.count(model, state, &action, &next);
+        }
+        coverage
+    }
+
+    pub(crate) fn count(
+        &mut self,
+        model: &RaftModel,
+        state: &State,
+        action: &Action,
+        next: &State,
+    ) {
+        for envelope in next.network.iter_deliverable() {
+            self.steps.entry(StepKind::of_message(envelope.msg)).or_default();
+        }
+
+        let counts = self.steps.entry(StepKind::of(action)).or_default();
+        if !Model::within_boundary(model, next) {
+            counts.left_out += 1;
+            return;
+        }
+
+        let mut servers = state.actor_states.iter().zip(&next.actor_states);
+        counts.taken += 1;
+        counts.changed +=
+            usize::from(servers.any(|(old, new)| !Arc::ptr_eq(old, new) && old != new));
+    }
+}
+
+impl StepKind {
+    fn of(action: &Action) -> StepKind {
+        match action {
+            Timeout(_, timer) => StepKind::of_timer(*timer),
+            Deliver { msg, .. } => StepKind::of_message(msg),
+            Drop(_) => StepKind::Loss,
+            _ => {
+                unreachable!("a search refuses Stateright's crashes, and no actor draws at random")
+            }
+        }
+    }
+
+    fn of_message(msg: &Msg) -> StepKind {
+        match msg {
+            Msg::Raft { message, .. } => StepKind::Message(message.body.kind()),
+            Msg::Read(_) => StepKind::Read,
+        }
+    }
+
+    fn of_timer(timer: Timer) -> StepKind {
+        StepKind::Timer(match timer {
+            Timer::Clock => "Clock",
+            Timer::Deadline => "Deadline",
+            Timer::Send(_) => "Send",
+            Timer::ChangeMembers(..) => "ChangeMembers",
+            Timer::Crash => "Crash",
+            Timer::LoseDisk => "LoseDisk",
+            Timer::Write => "Write",
+            Timer::Sync => "Sync",
+            Timer::Read(_) => "Read",
+            Timer::Snapshot => "Snapshot",
+            Timer::Transfer(_) => "Transfer",
+            Timer::SendOne(_) => "SendOne",
+            Timer::SendTwice(_) => "SendTwice",
+            Timer::Campaign => "Campaign",
+            Timer::GiveUp(_) => "GiveUp",
+            Timer::SendSnapshot(_) => "SendSnapshot",
+            Timer::ReportLoss(_) => "ReportLoss",
+        })
+    }
+}
+
+/// The name in a report and in JSON.
+impl Display for StepKind {
+    fn fmt(&self, f: &mut Formatter) -> fmt::Result {
+        match self {
+            StepKind::Timer(name) => write!(f, "timer {name}"),
+            StepKind::Message(kind) => write!(f, "message {kind:?}"),
+            StepKind::Read => f.write_str("message Read"),
+            StepKind::Loss => f.write_str("lost message"),
+        }
+    }
+}
