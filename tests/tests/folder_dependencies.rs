@@ -10,7 +10,7 @@ use quote::{ToTokens, quote};
 use syn::{Attribute, Item, UseTree};
 
 /// The folders of each crate, from top to bottom. A file beside them counts as a folder.
-const CRATES: [(&str, &[&str]); 6] = [
+const CRATES: [(&str, &[&str]); 7] = [
     (
         "impl",
         &[
@@ -55,6 +55,25 @@ const CRATES: [(&str, &[&str]); 6] = [
         &["cluster", "links", "one_server", "search", "actors", "slices", "state_space", "server"],
     ),
     ("model/lab", &["math", "scenes", "simulation", "event_loop"]),
+    (
+        "model/symbolic",
+        &[
+            "search",
+            "run",
+            "judge",
+            "saturation",
+            "inboxes",
+            "changes",
+            "layout",
+            "actors",
+            "plain",
+            "table",
+            "watch",
+            "diagrams",
+            "cache",
+            "interner",
+        ],
+    ),
     ("model/testbed", &["server", "rules", "frozen", "draws"]),
 ];
 

@@ -2,7 +2,8 @@
 //!
 //! A vetted condition is equally true in all states with one representative: it names no server, and
 //! reads nothing that `symmetry.rs` leaves out or fails to rename. An edit may end that, so any edit of
-//! these sources turns the reduction off.
+//! these sources turns the reduction off. A vetted condition also reads no more than
+//! `search/symbolic/reads.rs` says.
 
 use std::sync::LazyLock;
 

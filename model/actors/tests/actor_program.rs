@@ -200,6 +200,16 @@ fn the_counterexample_of_a_walk_opens_like_any_other() {
 }
 
 #[test]
+fn the_counterexample_of_a_symbolic_search_opens_like_any_other() {
+    let arguments = "everything-012-to-0 NoJointConsensus";
+    let (code, scenario) = check(arguments);
+    let story = scenario["run"]["story"].as_str().expect("a run");
+
+    assert_eq!(code, Some(1));
+    assert!(Explorer::open(&format!("{arguments} QuorumIntersection")).picture().contains(story));
+}
+
+#[test]
 fn the_counterexample_of_a_family_opens_with_its_printed_command() {
     let (text, _) = printed(&run("every-change NoJointConsensus"));
     let (_, command) = text.split_once("-- explore ").expect(&text);

@@ -9,7 +9,9 @@ pub(crate) use quorate_actors::results::page::reserve;
 use quorate_actors::results::page::{Page, Position, Step};
 use quorate_actors::results::{story, wrapped};
 use quorate_actors::search::Run;
-use quorate_actors::{Bug, RaftModel, Scenario, State, model_for, with_monitor};
+use quorate_actors::{
+    Bug, RaftModel, Scenario, State, model_for, next_within_bounds, with_monitor,
+};
 use stateright::{Expectation, Model};
 
 /// Stateright would serve the working directory's folder `ui`, such as `model/ui`, in place of its own page.
@@ -67,10 +69,7 @@ impl Position for Cluster {
     }
 
     fn after(&self, step: &Step) -> Option<Arc<dyn Position>> {
-        let state = self.model.next_state(&self.state, step.action()?)?;
-        if !Model::within_boundary(&*self.model, &state) {
-            return None;
-        }
+        let state = next_within_bounds(&self.model, &self.state, step.action()?)?;
         Some(Arc::new(Cluster { model: self.model.clone(), state }))
     }
 

@@ -3,6 +3,7 @@
 use quorate_actors::results::wrapped;
 use quorate_actors::{
     BUGS, Bug, DEEP, LARGE, SCENARIOS, Scenario, WALKS, every_change, families, model,
+    symbolic_families,
 };
 
 use crate::options::{Flag, OPTIONS};
@@ -63,6 +64,7 @@ pub(crate) fn help() -> String {
         format!("Large scenarios: {}", names(&LARGE)),
         format!("Families of {EVERY_CHANGE}: {}", family_names(&small)),
         format!("Large families: {}", family_names(&large)),
+        format!("Symbolic search: {}", family_names(&Vec::from_iter(symbolic_families()))),
         format!("Bugs: {}", bugs().join(" ")),
         format!("Properties and witnesses: {}", properties().join(" ")),
     ];
@@ -82,7 +84,7 @@ pub(crate) fn unknown(word: &str) -> String {
     let error = format!("{word:?} is not a scenario, a bug, a property or an option.");
 
     // These names are so alike that the nearest one would mostly be another change.
-    if word.starts_with("change-") {
+    if word.starts_with("change-") || word.starts_with("everything-0") {
         return wrapped(&format!("{error} {NAMES_OF_CHANGES}"), "");
     }
 
@@ -96,6 +98,7 @@ pub(crate) fn unknown(word: &str) -> String {
     if !word.starts_with('-') {
         known.extend(Scenario::all().map(|it| it.name.to_owned()));
         known.push(EVERY_CHANGE.to_owned());
+        known.extend(symbolic_families().map(|(name, _)| name.to_owned()));
     }
 
     // The dashes of an option make it no more like another.

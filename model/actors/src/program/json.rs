@@ -21,6 +21,10 @@ pub(crate) fn json(report: &Report) -> Value {
             walks.push(fields);
         } else {
             fields["states"] = outcome.states.into();
+            if outcome.scenario.is_per_link {
+                // Many readers of JSON round a number beyond 2^53.
+                fields["states_as_text"] = outcome.states.to_string().into();
+            }
             fields["exhausted"] = outcome.is_complete().into();
             scenarios.push(fields);
         }

@@ -18,8 +18,8 @@ use std::panic;
 use std::process::ExitCode;
 use std::sync::Once;
 
-use quorate_actors::results::Report;
-use quorate_actors::search::Outcome;
+use quorate_actors::results::{Report, wrapped};
+use quorate_actors::search::{Outcome, slow_conditions};
 use quorate_actors::{Bug, uses_symmetry};
 
 use request::Request;
@@ -59,6 +59,7 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     if let Some(file) = &request.trace {
         return files::open(file, &request);
     }
+    warn_of_slow_conditions(&request);
     if request.explore {
         return explore(&request);
     }
@@ -71,6 +72,20 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
         files::save(&report, file)?;
     }
     Ok(exit_code(&report))
+}
+
+/// Without this warning, such a search would seem to hang.
+fn warn_of_slow_conditions(request: &Request) {
+    let symbolic = request.scenarios().into_iter().find(|it| it.is_per_link);
+    let slow = symbolic.map(|it| slow_conditions(&request.model(it))).unwrap_or_default();
+
+    if let Some(name) = slow.first() {
+        let warning = format!(
+            "Warning: {name} is your own or edited condition, so the symbolic search must list every \
+             state. If the condition reads no message, add it to YOUR_OWN in search/symbolic/reads.rs."
+        );
+        let _ = writeln!(stderr(), "{}", wrapped(&warning, ""));
+    }
 }
 
 fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
@@ -128,7 +143,7 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
 /// Says how the searches have counted their states. The usual way is only worth a line under `-v`.
 fn note_on_symmetry(report: &Report, request: &Request) -> Option<&'static str> {
     let scenarios = report.outcomes.iter().map(|it| it.scenario);
-    let searched = Vec::from_iter(scenarios.filter(|it| !it.is_sampled()));
+    let searched = Vec::from_iter(scenarios.filter(|it| !it.is_sampled() && !it.is_per_link));
 
     let prints_counts = request.verbose || report.run().is_none();
     if searched.is_empty() || !prints_counts {

@@ -35,7 +35,7 @@ pub(crate) const OPTIONS: &[Flag] = &[
     Flag {
         names: &["--in-flight"],
         value: Some("N"),
-        about: "how many messages the network may hold",
+        about: "how many messages the network, or each link, may hold",
         set: |request, text| store(&mut request.bounds.in_flight, number(text, 1..=1_000)?),
     },
     Flag {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use quorate_actors::search::DEFAULT_SEED;
 use quorate_actors::{
     BUGS, Bug, DEEP, REFINES, RaftModel, SCENARIOS, Scenario, WALKS, every_change, families,
-    model_for,
+    model_for, symbolic_families,
 };
 use quorate_spec::Term;
 
@@ -219,6 +219,12 @@ impl Request {
             return Err("--seed is for random walks, such as walk3. A search visits every state.");
         }
 
+        if self.coverage && scenarios.iter().any(|it| it.is_per_link) {
+            return Err(
+                "The symbolic search counts no steps. Leave out --coverage, or name another scenario.",
+            );
+        }
+
         // Stateright keeps a whole run for each open state, so deep searches use up the memory in seconds.
         if scenarios.iter().any(|it| !it.is_sampled() && it.max_term > Term(10)) {
             return Err("A search takes at most 10 terms. For more, name a walk, such as race3.");
@@ -258,7 +264,8 @@ fn scenarios_of_family(name: &str) -> Option<Vec<Scenario>> {
     if name == EVERY_CHANGE {
         return Some(every_change().collect());
     }
-    families().find(|(family, _)| *family == name).map(|(_, scenarios)| scenarios.to_vec())
+    let mut all = families().chain(symbolic_families());
+    all.find(|(family, _)| *family == name).map(|(_, scenarios)| scenarios.to_vec())
 }
 
 impl Bounds {

@@ -107,6 +107,7 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
         number => Some(format!(" in {}", count(number as u64, "scenario"))),
     };
 
+    let links = places(|it| it.is_per_link);
     let disks = places(|it| it.has_slow_disks);
     let snapshots = places(|it| it.has_snapshots && !it.loses_snapshots);
     let stores = places(|it| it.has_stores);
@@ -117,6 +118,7 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
     let limits = places(|it| !limits_of_behaviour(it).is_empty());
 
     let sentences = [
+        links.map(|places| format!("The bound on messages counts for each link{places}.")),
         disks.map(|places| format!("Disks are slow{places}.")),
         snapshots.map(|places| format!("Servers take snapshots{places}.")),
         stores.map(|places| format!("State machines have durable stores{places}.")),

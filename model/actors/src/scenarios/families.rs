@@ -117,7 +117,7 @@ pub fn every_change() -> impl Iterator<Item = Scenario> {
 
 /// The family that has a scenario of this name.
 pub(crate) fn family_of(name: &str) -> Option<&'static str> {
-    let mut all = families();
+    let mut all = families().chain(super::symbolic_families());
     all.find(|(_, scenarios)| scenarios.iter().any(|it| it.name == name)).map(|(family, _)| family)
 }
 

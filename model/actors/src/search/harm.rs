@@ -24,6 +24,10 @@ impl Searcher<'_> {
             let second = self.walk(&unmonitored, Stage::Harm);
             let is_complete = second.is_complete() && model.cfg.steps <= most;
             (second, is_complete)
+        } else if model.cfg.is_per_link {
+            let second = self.symbolic(&unmonitored, Stage::Harm);
+            let is_complete = second.is_complete();
+            (second, is_complete)
         } else {
             let findings = self.breadth_first(&unmonitored, most, Stage::Harm);
             let is_complete = findings.is_complete;

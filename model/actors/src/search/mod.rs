@@ -1,7 +1,7 @@
 //! Searches one scenario, and gives each property a verdict.
 //!
-//! `exhaustive.rs` calls Stateright, and only that search can say that a property holds. `outcome.rs`
-//! decides the verdicts, and `refusals.rs` checks the question first.
+//! `exhaustive.rs` calls Stateright, and `symbolic/` calls the symbolic search. Only these two can say
+//! that a property holds. `outcome.rs` decides the verdicts, and `refusals.rs` checks the question first.
 //! The other files look for runs, shorten them, count their steps, and watch the memory.
 
 mod coverage;
@@ -14,6 +14,7 @@ mod refusals;
 mod shorten;
 mod shortest;
 mod sightings;
+mod symbolic;
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -29,6 +30,7 @@ pub use memory::{parse_size, usable_memory};
 use outcome::Findings;
 pub use outcome::{Depth, Outcome, Run, Verdict};
 pub(crate) use sightings::Sightings;
+pub use symbolic::slow_conditions;
 
 /// The seed of the walks, unless the user chooses another.
 pub const DEFAULT_SEED: u64 = 1;
@@ -135,6 +137,7 @@ impl Search<'_> {
     /// - If the model lacks a name of your own that the search wants or the scenario lists. A wanted
     ///   built-in name that the model lacks is [`Verdict::Unchecked`].
     /// - If the first state is outside the bounds.
+    /// - If a scenario with `is_per_link` has a boundary of your own, is a walk, or must count its steps.
     /// - If the model's servers, network or crashes differ from its scenario.
     /// - If the scenario has a lease but no clocks.
     pub fn run(&self, model: &RaftModel) -> Outcome {
@@ -160,7 +163,9 @@ impl Searcher<'_> {
             return self.judge(Findings::default(), model);
         }
 
-        let outcome = if model.cfg.is_sampled() {
+        let outcome = if model.cfg.is_per_link {
+            self.symbolic(model, Stage::First)
+        } else if model.cfg.is_sampled() {
             self.walk(model, Stage::First)
         } else {
             self.visit_all(model)

@@ -4,7 +4,7 @@ use stateright::Model;
 use stateright::actor::ActorModelAction::{Deliver, Drop};
 use stateright::actor::{Envelope, Id};
 
-use crate::{Action, Msg, RaftModel, State};
+use crate::{Action, Msg, RaftModel, State, next_within_bounds};
 
 type Goal<'a> = &'a dyn Fn(&State) -> bool;
 
@@ -45,8 +45,7 @@ fn replay(model: &RaftModel, actions: &[Action], goal: Goal) -> Option<Vec<Actio
         }
 
         let Some(action) = adapted(&state, action) else { continue };
-        let next = model.next_state(&state, action.clone());
-        if let Some(next) = next.filter(|next| Model::within_boundary(model, next)) {
+        if let Some(next) = next_within_bounds(model, &state, action.clone()) {
             state = next;
             taken.push(action);
         }

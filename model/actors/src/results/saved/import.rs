@@ -11,7 +11,7 @@ use super::actions::saved_action;
 use super::{MARK, VERSION};
 use crate::results::report::told;
 use crate::search::{Run, decides};
-use crate::{Action, BUGS, Bug, RaftModel, Scenario, State, model_for};
+use crate::{Action, BUGS, Bug, RaftModel, Scenario, State, model_for, next_within_bounds};
 
 /// A run from a file, as the present model takes it.
 pub struct SavedActorRun {
@@ -145,8 +145,7 @@ fn take(model: &RaftModel, state: &State, saved: &Value) -> Option<(Action, Stat
     model.actions(state, &mut possible);
 
     let action = possible.into_iter().find(|action| saved_action(action) == *saved)?;
-    let next = model.next_state(state, action.clone())?;
-    Model::within_boundary(model, &next).then_some((action, next))
+    next_within_bounds(model, state, action.clone()).map(|next| (action, next))
 }
 
 impl Display for SavedRunError {

@@ -1,0 +1,84 @@
+//! Tells the symbolic search the bounds on servers, and the orders in which it is fastest.
+
+use std::iter::empty;
+
+use quorate_spec::role::Pace;
+use quorate_spec::{Instant, NodeId, RoleName};
+use quorate_symbolic::Guide;
+
+use crate::{RaftActor, Scenario, Shared};
+
+pub(super) struct RaftGuide<'a>(pub(super) &'a Scenario);
+
+/// All that [`Scenario::contains`] compares or adds up across servers.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct Summary {
+    now: Instant,
+    crashes: u8,
+    commands: u8,
+    reads: u8,
+    requests: u8,
+    asks_for_pre_votes: bool,
+    campaigns: bool,
+}
+
+impl Guide<RaftActor> for RaftGuide<'_> {
+    type Summary = Summary;
+
+    fn allows(&self, servers: &[&Shared]) -> bool {
+        self.0.contains(servers.iter().map(|server| &***server), empty(), 0)
+    }
+
+    /// A campaign counts only where it is limited, because each further summary enlarges the diagram.
+    fn summary(&self, server: &Shared) -> Summary {
+        let is_pre_candidate = server.node.role().name() == RoleName::PreCandidate;
+        Summary {
+            now: server.now,
+            crashes: server.past.crashes,
+            commands: server.past.commands,
+            reads: server.past.reads,
+            requests: server.past.requests,
+            asks_for_pre_votes: self.0.max_pre_candidates.is_some() && is_pre_candidate,
+            campaigns: self.0.max_candidates.is_some() && server.node.campaign().is_some(),
+        }
+    }
+
+    /// A client may read at the server at which it has seen a commit.
+    fn has_links_to_self(&self) -> bool {
+        self.0.reads != Some(0)
+    }
+
+    /// If only some servers may campaign, they stand above the first leader.
+    fn order(&self, servers: usize) -> Vec<usize> {
+        let is_rival =
+            |server| server > 0 && self.0.may_campaign.is_some_and(|it| it.has(NodeId(server)));
+
+        let mut order = Vec::from_iter(0..servers);
+        order.sort_by_key(|server| !is_rival(*server as u64));
+        order
+    }
+
+    /// The order in which a server makes progress. An earlier part outweighs all later ones.
+    fn rank(&self, server: &Shared) -> u128 {
+        let node = &server.node;
+        let past = &server.past;
+        let peers = || node.leadership().into_iter().flat_map(|it| it.peers.values());
+        let replicating = peers().filter(|it| matches!(it.pace, Pace::Replicate(_))).count() as u64;
+        let has_stepped_down = past.led.contains(&node.current_term()) && !node.is_leader();
+
+        let parts = [
+            node.current_term().0,
+            server.now.0,
+            past.crashes.into(),
+            past.led.iter().count() as u64,
+            has_stepped_down.into(),
+            node.log().last().term.0,
+            node.log().last().index.0,
+            past.committed.iter().count() as u64,
+            2 * peers().map(|it| it.match_index.0).sum::<u64>() + replicating,
+            peers().map(|it| it.next_index.0).sum(),
+            node.campaign().map_or(0, |it| 1 + it.granted.len() as u64),
+        ];
+        parts.into_iter().fold(0, |rank, part| rank << 8 | u128::from(part.min(255)))
+    }
+}

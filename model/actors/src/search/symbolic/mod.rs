@@ -1,0 +1,122 @@
+//! Runs the search of `quorate-symbolic`, for the scenarios in which each link holds messages.
+
+mod guide;
+mod reads;
+
+use std::ops::ControlFlow;
+use std::ptr::fn_addr_eq;
+
+use quorate_symbolic::{Progress, Question, Reads};
+use stateright::Property;
+
+use super::outcome::{Findings, Outcome, Run, Verdict};
+use super::shorten::shorten;
+use super::{Search, Searcher, Stage, decides, is_safety};
+use crate::{Action, PROPERTIES, RaftModel, Setup, State, is_within_bounds};
+use guide::RaftGuide;
+use reads::reads;
+pub use reads::slow_conditions;
+
+impl Searcher<'_> {
+    /// Visits every state, unless a goal or an interruption ends the search.
+    pub(super) fn symbolic(&self, model: &RaftModel, stage: Stage) -> Outcome {
+        assert_can_search(model, &self.search);
+
+        let mut questions = Vec::new();
+        let mut skipped = Vec::new();
+        for (position, property) in model.properties.iter().enumerate() {
+            let is_goal = self.is_goal(property);
+            if is_goal || matters(model, property) {
+                questions.push(Question { property: position, reads: reads(property), is_goal });
+            } else {
+                skipped.push(property.name);
+            }
+        }
+
+        let mut outcome = self.judge(self.saturate(model, &questions, stage), model);
+        for (_, verdict) in outcome.verdicts.iter_mut().filter(|it| skipped.contains(&it.0)) {
+            *verdict = Verdict::Unchecked;
+        }
+        outcome
+    }
+
+    fn saturate(&self, model: &RaftModel, questions: &[Question], stage: Stage) -> Findings {
+        let progress = |progress: Progress| {
+            let stage = match progress.stage {
+                quorate_symbolic::Stage::Search => stage,
+                quorate_symbolic::Stage::Run => Stage::Shorten,
+            };
+            let is_stopped = self.is_stopped(stage, countable(progress.states));
+            if is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+
+        let room = model.cfg.in_flight;
+        let search = quorate_symbolic::Search { room, questions, progress: &progress };
+        let found = search.run(model, &RaftGuide(&model.cfg));
+        let found = found.unwrap_or_else(|error| panic!("{error}"));
+
+        let states = countable(found.states);
+        Findings {
+            decided: found.decided.iter().map(|it| model.properties[*it].name).collect(),
+            states,
+            run: found.run.and_then(|(goal, actions)| self.shortened(model, goal, actions, states)),
+            is_complete: found.is_complete,
+            ..Findings::default()
+        }
+    }
+
+    /// `None` after an interruption, because no command could find a half-shortened run again.
+    fn shortened(
+        &self,
+        model: &RaftModel,
+        goal: usize,
+        actions: Vec<Action>,
+        states: usize,
+    ) -> Option<Run> {
+        let is_stopped = || self.is_stopped(Stage::Shorten, states);
+        let goal = &model.properties[goal];
+        let actions = shorten(model, actions, &|it| is_stopped() || decides(goal, model, it));
+
+        if is_stopped() { None } else { Some(Run::of(model, self.goals(model), &actions)) }
+    }
+}
+
+/// A witness that never occurs is as costly as a property. So the search leaves out each built-in
+/// witness that no verdict depends on, and that the scenario does not demand.
+fn matters(model: &RaftModel, property: &Property<RaftModel>) -> bool {
+    let mut stakes = PROPERTIES.iter().flat_map(|it| it.witnesses);
+    let is_stake = stakes.any(|(name, _)| *name == property.name);
+
+    let is_needed = match reads(property) {
+        Reads::Servers => is_stake,
+        // These stakes are about snapshots and slow disks.
+        Reads::OneLink => is_stake && (model.cfg.has_snapshots || model.cfg.has_slow_disks),
+        Reads::Everything => true,
+    };
+    is_needed || is_safety(property) || model.cfg.witnesses.contains(&property.name)
+}
+
+fn assert_can_search(model: &RaftModel, search: &Search) {
+    let name = model.cfg.name;
+    assert!(
+        fn_addr_eq(model.within_boundary, is_within_bounds as fn(&Setup, &State) -> bool),
+        "The symbolic search of `{name}` cannot obey a boundary of your own. Narrow the fields of the \
+         scenario instead."
+    );
+    assert!(
+        !model.cfg.is_sampled(),
+        "The walks of `{name}` cannot bound each link. Set `steps` to 0, or `is_per_link` to false."
+    );
+    assert!(
+        !search.counts_steps,
+        "The symbolic search of `{name}` counts no steps. Set `counts_steps` to false."
+    );
+}
+
+fn countable(states: u128) -> usize {
+    usize::try_from(states).unwrap_or_else(|_| {
+        panic!(
+            "The search has reached {states} states, which a report cannot count. Lower a bound."
+        )
+    })
+}

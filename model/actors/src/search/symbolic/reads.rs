@@ -1,0 +1,99 @@
+//! Says which part of a state each condition reads. The symbolic search shows a condition no more.
+//!
+//! A condition that these lists lack sees every state, which is slow but always right.
+
+use quorate_symbolic::Reads;
+use stateright::Property;
+
+use crate::names::is_same;
+use crate::vetted::is_vetted;
+use crate::{RaftModel, properties_and_witnesses};
+
+/// The conditions that read no message.
+const SERVERS: &[&str] = &[
+    // `properties.rs`
+    "ElectionSafety",
+    "QuorumIntersection",
+    "LeaseExclusive",
+    "NonDisruption",
+    "NoStaleRead",
+    "CommitSurvives",
+    "StateMachineSafety",
+    "NoFatalError",
+    "Refines",
+    // `witnesses/stakes.rs`
+    "RivalInLeadersTerm",
+    "MajoritiesCouldMiss",
+    "RivalDuringLease",
+    "RivalOfHeardLeader",
+    "LeaderLags",
+    "RivalLacksCommit",
+    "LogsConflict",
+    // `witnesses/events.rs`
+    "WinnersDisagree",
+    "LeaderInherits",
+    "LeaderChanged",
+    "LeaderDeposed",
+    "ThirdTermLed",
+    "CommandCommitted",
+    "RestartedVoter",
+    "LedAfterBlackout",
+    "LeaseWhileJoint",
+    "ElectedWhileJoint",
+    "ChangeCompleted",
+    "VoteAwaitsDisk",
+    "LeaderLostEntry",
+    "TiedVote",
+    "HandoverGivenUp",
+    "ChangeAwaitsVoter",
+    "OldEntryOnQuorum",
+    "LeaderLostChange",
+    "OnlyVoterWaits",
+    "ChangeReloaded",
+    "SecondReadRound",
+    "ReadAfterLease",
+];
+
+/// The witnesses that look for one message.
+const ONE_LINK: &[&str] = &[
+    "SnapshotOvertaken",
+    "RefusalAheadOfDisk",
+    "ReadConfirmed",
+    "LateVote",
+    "RepeatedVote",
+    "LostVoterAsked",
+    "HandoverMeetsVote",
+    "NewcomerVotes",
+    "SnapshotMeetsVote",
+    "SnapshotHasChange",
+];
+
+/// Those of your own conditions in `properties.rs` that read no message.
+const YOUR_OWN: &[&str] = &[];
+
+/// The conditions of this model that the symbolic search must show every state. They make a search of
+/// more than some billion states take too long.
+pub fn slow_conditions(model: &RaftModel) -> Vec<&'static str> {
+    let slow = model.properties.iter().filter(|it| reads(it) == Reads::Everything);
+    slow.map(|it| it.name).collect()
+}
+
+pub(super) fn reads(property: &Property<RaftModel>) -> Reads {
+    // An edited condition keeps its name, but may read more.
+    let is_in = |list: &[&str]| list.contains(&property.name) && is_vetted(property.name);
+
+    if !is_of_this_crate(property) {
+        Reads::Everything
+    } else if is_in(SERVERS) || YOUR_OWN.contains(&property.name) {
+        Reads::Servers
+    } else if is_in(ONE_LINK) {
+        Reads::OneLink
+    } else {
+        Reads::Everything
+    }
+}
+
+/// Another crate may have given its own condition one of these names.
+fn is_of_this_crate(property: &Property<RaftModel>) -> bool {
+    properties_and_witnesses().iter().any(|it| is_same(it, property))
+}

@@ -1,0 +1,153 @@
+//! Searches a Stateright actor model, and stores all its states in one decision diagram.
+//!
+//! Billions of states consist of only some thousand states of single servers. So the search calls
+//! the real actor once for each such state and each timer or message, and applies that step to whole
+//! sets of states. The method is *saturation* (Ciardo, Lüttgen and Siminiceanu, 2001).
+//!
+//! A *link* carries the messages from one server to another. [`Plain`] defines how many it holds,
+//! and lets Stateright search the same states one by one.
+//!
+//! | file | what it holds |
+//! |---|---|
+//! | `search.rs` | the rounds of a search: saturate, judge, free memory |
+//! | `run.rs` | the way back from a violation to the first state |
+//! | `judge.rs` | which states a condition gets to see |
+//! | `saturation.rs`, `inboxes.rs` | finds the reachable states, and the messages that can arrive in them |
+//! | `changes.rs`, `layout.rs` | what a step does to each level of the diagram, and the order of the levels |
+//! | `actors.rs`, `table.rs` | the model as numbers, and the table of learned steps |
+//! | `diagrams.rs`, `cache.rs` | sets of states |
+
+mod actors;
+mod cache;
+mod changes;
+mod diagrams;
+mod inboxes;
+mod interner;
+mod judge;
+mod layout;
+mod plain;
+mod run;
+mod saturation;
+mod search;
+mod table;
+#[cfg(test)]
+mod tests;
+mod watch;
+
+use std::fmt::{self, Display, Formatter};
+use std::hash::Hash;
+
+use stateright::actor::{Actor, ActorModelAction};
+
+pub use plain::{Plain, next_state};
+pub use search::{Outcome, Search};
+pub use watch::{Progress, Stage};
+
+/// A timer fires, or a message arrives or is lost.
+pub type Action<A> = ActorModelAction<<A as Actor>::Msg, <A as Actor>::Timer, <A as Actor>::Random>;
+
+/// What the search must know about a model, and cannot learn from its actors.
+///
+/// The search cannot take the model's `within_boundary` apart. So it trusts that [`Guide::allows`]
+/// says the same, and that the boundary reads no messages.
+pub trait Guide<A: Actor> {
+    /// All that the boundary compares or adds up across servers.
+    type Summary: Eq + Hash;
+
+    /// Whether these servers are within the boundary. The search asks about one server, or about all.
+    fn allows(&self, servers: &[&A::State]) -> bool;
+
+    /// Among servers that are each allowed, one may replace another that has the same summary.
+    fn summary(&self, server: &A::State) -> Self::Summary;
+
+    /// Whether an actor may send itself a message. A wrong `false` ends the search with an error.
+    fn has_links_to_self(&self) -> bool {
+        true
+    }
+
+    /// The servers from the top of the diagram to its bottom. Only the speed depends on this order,
+    /// and the busiest servers belong at the top.
+    fn order(&self, servers: usize) -> Vec<usize> {
+        (0..servers).collect()
+    }
+
+    /// The search takes up the states of a low rank first. It is fastest if no step lowers the rank.
+    fn rank(&self, _server: &A::State) -> u128 {
+        0
+    }
+}
+
+/// A property or witness to judge. A state *decides* an `Always` property by breaking it, and a
+/// `Sometimes` property by satisfying it.
+#[derive(Clone, Copy, Debug)]
+pub struct Question {
+    /// The position in the model's `properties`.
+    pub property: usize,
+    /// What its condition reads. The search trusts this.
+    pub reads: Reads,
+    /// Whether the search ends, with a run, as soon as a state decides the question.
+    pub is_goal: bool,
+}
+
+/// The part of a state that a condition reads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reads {
+    /// The servers and their timers. The condition sees each combination of servers once, without messages.
+    Servers,
+    /// Also messages, but those of one link suffice to decide. The condition sees each combination
+    /// of servers with the messages of each link in turn.
+    OneLink,
+    /// Anything. The condition sees every state, which takes too long beyond some billion states.
+    Everything,
+}
+
+/// Why a search has no result.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Error {
+    /// The model has this feature, whose steps the search would miss.
+    Unsupported(&'static str),
+    /// An actor has sent a message to itself against its guide, or to an actor that does not exist.
+    NoLink {
+        /// The sender.
+        from: usize,
+        /// The receiver.
+        to: usize,
+    },
+    /// The guide's order does not name each server once.
+    BadOrder,
+    /// The first state is outside the boundary.
+    BadStart,
+    /// There are 2^128 states or more.
+    TooManyStates,
+    /// The plain model does not confirm the run that the search has found for this property.
+    FalseRun(&'static str),
+}
+
+impl Display for Error {
+    fn fmt(&self, f: &mut Formatter) -> fmt::Result {
+        match self {
+            Error::Unsupported(feature) => {
+                write!(f, "The symbolic search cannot follow {feature}. Use Stateright's search.")
+            }
+            Error::NoLink { from, to } => write!(
+                f,
+                "Actor {from} sends to actor {to}, but there is no such link. Correct the receiver, \
+                 or the guide's `has_links_to_self`."
+            ),
+            Error::BadOrder => f.write_str("The guide's order must name each server once."),
+            Error::BadStart => {
+                f.write_str("The first state is outside the bounds. Widen the bounds.")
+            }
+            Error::TooManyStates => {
+                f.write_str("The count of states needs more than 128 bits. Lower a bound.")
+            }
+            Error::FalseRun(property) => write!(
+                f,
+                "The plain model does not confirm the symbolic search's run for {property}. Check \
+                 that the guide agrees with the boundary, and that the actors are deterministic."
+            ),
+        }
+    }
+}
+
+impl std::error::Error for Error {}

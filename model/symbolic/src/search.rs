@@ -1,0 +1,167 @@
+//! A search works in rounds. Each round judges the new states, may free memory, and finds more states.
+
+use std::iter::once;
+use std::ops::ControlFlow;
+
+use stateright::Model;
+use stateright::actor::{Actor, ActorModel, LossyNetwork, Network};
+
+use crate::actors::{Guided, Start, Turn, decides};
+use crate::changes::Links;
+use crate::judge::Judge;
+use crate::layout::Layout;
+use crate::run::Walk;
+use crate::saturation::{Size, Space};
+use crate::watch::Watch;
+use crate::{Action, Error, Guide, Progress, Question, Stage, next_state};
+
+/// The first rounds are short, so that a near violation ends the search at once.
+const FIRST_ROUND: Size = Size { cells: 256, steps: 16 };
+
+/// Freeing nodes also forgets results that the search needs again. So diagrams of fewer cells, which
+/// take 256 MiB, keep all their nodes.
+const FEW_CELLS: usize = 1 << 25;
+
+/// What to judge, and under which bound.
+#[derive(Clone, Copy)]
+pub struct Search<'a> {
+    /// How many messages [a link holds](crate::Plain).
+    pub room: usize,
+    /// If one state decides several goals, its run is about the first that reads the least.
+    pub questions: &'a [Question],
+    /// Is called many times a second. It ends the search by returning `Break`, and so sets the limits
+    /// on time and memory.
+    pub progress: &'a dyn Fn(Progress) -> ControlFlow<()>,
+}
+
+/// What a search has found. The same search always has the same outcome, unless its caller ends it.
+#[derive(Debug)]
+pub struct Outcome<Action> {
+    /// The number of states. After a goal, it also counts some that were not judged.
+    pub states: u128,
+    /// Whether these are all states of the model, and each question has met them all or is decided.
+    pub is_complete: bool,
+    /// The positions of the properties that some state has decided.
+    pub decided: Vec<usize>,
+    /// The position of a goal, and a run that decides it. [The plain model](crate::Plain) has replayed
+    /// the run. If the caller ends the search, a goal may be decided and still have no run.
+    pub run: Option<(usize, Vec<Action>)>,
+}
+
+impl Search<'_> {
+    /// Visits every state of the model, unless a goal or the caller ends the search.
+    ///
+    /// # Errors
+    /// If the search cannot follow every step of the model, or its guide is wrong.
+    pub fn run<A: Actor<Msg: Ord, Timer: Ord>, C>(
+        &self,
+        model: &ActorModel<A, C>,
+        guide: &impl Guide<A>,
+    ) -> Result<Outcome<Action<A>>, Error> {
+        self.run_with(model, guide, FEW_CELLS)
+    }
+
+    pub(crate) fn run_with<A: Actor<Msg: Ord, Timer: Ord>, C>(
+        &self,
+        model: &ActorModel<A, C>,
+        guide: &impl Guide<A>,
+        few_cells: usize,
+    ) -> Result<Outcome<Action<A>>, Error> {
+        let (mut actors, start) = Guided::new(model, guide)?;
+        let servers = model.actors.len();
+        let layout = Layout::new(servers, &guide.order(servers), guide.has_links_to_self())?;
+        let links = Links {
+            room: self.room,
+            is_lossy: model.lossy_network == LossyNetwork::Yes,
+            duplicates: matches!(model.init_network, Network::UnorderedDuplicating(..)),
+        };
+
+        let space = Space::new(&mut actors, layout, links, Watch::new(self.progress));
+        let Outcome { states, is_complete, decided, run } =
+            self.rounds(space, &start, few_cells)?;
+
+        let run = run.map(|(goal, turns)| {
+            let actions = turns.into_iter().map(|turn| actors.action(turn));
+            let replayed = self.replay(model, goal, actions);
+            replayed.map(|it| (goal, it)).ok_or(Error::FalseRun(model.properties[goal].name))
+        });
+        Ok(Outcome { states, is_complete, decided, run: run.transpose()? })
+    }
+
+    fn rounds(
+        &self,
+        mut space: Space,
+        start: &Start,
+        few_cells: usize,
+    ) -> Result<Outcome<Turn>, Error> {
+        let mut judge = Judge::new(self.questions, &space.layout);
+        let mut first = space.first_states(start)?;
+        let mut top = space.frontier(first, 0);
+        let mut round = FIRST_ROUND;
+        let mut run = None;
+        let mut is_complete = false;
+
+        while !space.watch.is_stopped {
+            let found = space.states(&top);
+            let count = space.diagrams.count(found).ok_or(Error::TooManyStates)?;
+
+            if let Some(discovery) = judge.judge(&mut space, found) {
+                space.watch.states = count;
+                space.watch.stage = Stage::Run;
+
+                // If the walk fails, the replay of no steps reports that.
+                let turns = Walk::new(&mut space, start).run(first, found, discovery.state)?;
+                let is_due = turns.is_some() || !space.watch.is_stopped;
+                run = is_due.then(|| (discovery.property, turns.unwrap_or_default()));
+                break;
+            }
+            if space.watch.is_stopped {
+                break;
+            }
+
+            space.watch.states = count;
+            is_complete = top.is_closed();
+            if is_complete {
+                break;
+            }
+            space.report();
+
+            if space.size().cells >= few_cells {
+                space.collect(&mut top, judge.roots().chain(once(&mut first)));
+                round.cells = round.cells.max(4 * space.size().cells);
+            }
+            round.cells = round.cells.max(few_cells.min(2 * space.size().cells));
+            round.steps = round.steps.max(2 * space.size().steps);
+
+            // A closure that has paused begins again, and must get further the next time.
+            if space.advance(&mut top, round)? {
+                round.cells += round.cells / 4;
+            }
+        }
+        Ok(Outcome { states: space.watch.states, is_complete, decided: judge.decided, run })
+    }
+
+    /// Takes the actions in the plain model, up to the first state that decides the goal.
+    fn replay<A: Actor<Msg: Ord, Timer: Ord>, C>(
+        &self,
+        model: &ActorModel<A, C>,
+        goal: usize,
+        mut actions: impl Iterator<Item = Action<A>>,
+    ) -> Option<Vec<Action<A>>> {
+        let mut state = model.init_states().remove(0);
+        let mut taken = Vec::new();
+
+        while !decides(model, goal, &state) {
+            let action = actions.next()?;
+            let mut possible = Vec::new();
+            model.actions(&state, &mut possible);
+            if !possible.contains(&action) {
+                return None;
+            }
+
+            state = next_state(model, self.room, &state, action.clone())?;
+            taken.push(action);
+        }
+        Some(taken)
+    }
+}

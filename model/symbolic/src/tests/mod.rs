@@ -1,0 +1,6 @@
+//! Compares the search with Stateright's, and tries its limits and refusals.
+
+mod agreement;
+mod limits;
+pub(crate) mod planted;
+mod random;
