@@ -1,54 +1,46 @@
 //! Hashes a typed value for the comparison of the replicas. Equal values must never get different digests.
 //!
 //! serde shows a `Vec` and a `HashSet` alike, and a `Serialize` may collect a hash set into a `Vec` or a text. So the
-//! digest's content ignores the order of all elements and of all bytes in a text. Its order counts only a `Vec`, a
-//! `VecDeque`, a tuple or a `String` that the value itself *holds*. What a `Serialize` builds for the occasion lies on
-//! the stack, or inside a collection that is not one of the standard library.
-
-use std::hint::black_box;
-use std::ptr;
+//! digest's content ignores the order of all elements and of all bytes in a text. Its order counts only in the parts
+//! that the value itself *holds*. Three rules find such parts, and none of them can take a temporary for one:
+//!
+//! 1. The whole value is held.
+//! 2. serde's own code writes a [`STANDARD`] type, and passes on only what that type holds.
+//! 3. Any other type may build temporaries. Its part is held only if the part lies within the type's own bytes.
+//!
+//! serde does not show where a pointer leads, and it passes the elements of a collection by pointer. So the third rule
+//! finds no part of a struct in a `Box` or a `Vec`. That is a blind spot, and never a false alarm.
 
 use serde::Serialize;
 
 use super::cbor::DEEPEST;
 use super::cbor::items::{BYTES, LIST, MAP, TEXT, mix, scalar_digest};
-use super::cbor::writer::{Collection, TokenSink, ValuePlace, emit};
+use super::cbor::writer::{Collection, MemorySpan, TokenSink, emit};
 use super::fingerprint::unordered_digest;
 use crate::machine::comparison::Digest;
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 
 /// serde passes through these without a token.
 const POINTERS: [&str; 3] = ["&", "alloc::boxed::Box<", "alloc::sync::Arc<"];
+const STANDARD: [&str; 7] = [
+    "alloc::vec::Vec<",
+    "alloc::collections::",
+    "std::collections::",
+    "core::option::Option<",
+    "core::result::Result<",
+    "(",
+    "[",
+];
 const SEQUENCES: [&str; 2] = ["alloc::vec::Vec<", "alloc::collections::vec_deque::"];
-const COLLECTIONS: [&str; 3] = ["alloc::vec::Vec<", "alloc::collections::", "std::collections::"];
 const STRING: [&str; 1] = ["alloc::string::String"];
 
 /// A scalar takes about as long as so many bytes of a text.
 const BYTES_PER_SCALAR: usize = 32;
 
-/// The value must not lie on the stack.
 pub(super) fn digest_of(value: &impl Serialize) -> Result<Digest, String> {
-    let marker = 0_u8;
-    let mut hasher = ValueHasher { outer_frame: address(&marker), ..ValueHasher::default() };
-    walk(value, &mut hasher)?;
+    let mut hasher = ValueHasher::default();
+    emit(value, &mut hasher, DEEPEST)?;
     Ok(hasher.digest)
-}
-
-/// Has a frame of its own, so that all frames of `serialize` lie on one side of its caller's.
-#[inline(never)]
-fn walk(value: &impl Serialize, hasher: &mut ValueHasher) -> Result<(), String> {
-    emit(value, hasher, DEEPEST)
-}
-
-#[inline(never)]
-fn is_on_stack(place: usize, outer_frame: usize) -> bool {
-    let marker = 0_u8;
-    let inner_frame = address(&marker);
-    (inner_frame.min(outer_frame)..=inner_frame.max(outer_frame)).contains(&place)
-}
-
-fn address(local: &u8) -> usize {
-    ptr::from_ref(black_box(local)).addr()
 }
 
 #[derive(Default)]
@@ -57,33 +49,55 @@ struct ValueHasher {
     open: Vec<OpenPart>,
     /// The value whose first token comes next.
     next: Option<Origin>,
-    outer_frame: usize,
     bytes_since_pause: usize,
 }
 
 #[derive(Clone, Copy)]
 struct Origin {
-    is_held: bool,
+    /// The type behind all pointers.
     type_name: &'static str,
+    held_parts: HeldParts,
 }
 
 impl Origin {
+    fn is_held(self) -> bool {
+        self.held_parts != HeldParts::None
+    }
+
     /// Whether the value holds this part as one of these types.
     fn is_held_as(self, types: &[&str]) -> bool {
-        let mut name = self.type_name;
-        while let Some(inner) = POINTERS.iter().find_map(|pointer| name.strip_prefix(pointer)) {
-            name = inner;
-        }
-        self.is_held && types.iter().any(|it| name.starts_with(it))
+        self.is_held() && is_one_of(self.type_name, types)
     }
 }
 
-/// Which parts of a collection the value holds.
+fn is_one_of(type_name: &str, types: &[&str]) -> bool {
+    types.iter().any(|it| type_name.starts_with(it))
+}
+
+fn without_pointers(mut type_name: &str) -> &str {
+    while let Some(inner) = POINTERS.iter().find_map(|pointer| type_name.strip_prefix(pointer)) {
+        type_name = inner;
+    }
+    type_name
+}
+
+/// Which parts of a part the value holds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum HeldParts {
     All,
-    OutsideTheStack,
+    Within(MemorySpan),
+    /// The part itself is not known to be held.
     None,
+}
+
+impl HeldParts {
+    fn include(self, part: MemorySpan) -> bool {
+        match self {
+            HeldParts::All => true,
+            HeldParts::Within(whole) => whole.start <= part.start && part.end <= whole.end,
+            HeldParts::None => false,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -94,7 +108,6 @@ struct PartHashes {
 
 struct OpenPart {
     hashes: PartHashes,
-    is_held: bool,
     held_parts: HeldParts,
     is_map: bool,
     has_order: bool,
@@ -104,10 +117,10 @@ struct OpenPart {
 }
 
 impl ValueHasher {
-    /// The content of a tuple variant or a struct variant is no value of its own, and shares its enum's origin.
+    /// The content of a tuple variant or a struct variant is no value of its own, and shares its enum's parts.
     fn take_origin(&mut self) -> Origin {
-        let is_held = self.open.last().is_some_and(|outer| outer.is_held);
-        self.next.take().unwrap_or(Origin { is_held, type_name: "" })
+        let held_parts = self.open.last().map_or(HeldParts::None, |outer| outer.held_parts);
+        self.next.take().unwrap_or(Origin { type_name: "", held_parts })
     }
 
     /// Adds a complete part to the collection that contains it.
@@ -134,19 +147,22 @@ impl ValueHasher {
 }
 
 impl TokenSink for ValueHasher {
-    fn value(&mut self, ValuePlace { type_name, address }: ValuePlace) {
-        let held_parts = match self.next {
+    fn value(&mut self, type_name: &'static str, span: MemorySpan) {
+        let of_outer = match self.next {
             // An `Option` or a newtype has no token of its own.
-            Some(Origin { is_held: true, .. }) => HeldParts::OutsideTheStack,
-            Some(_) => HeldParts::None,
+            Some(outer) => outer.held_parts,
             None => self.open.last().map_or(HeldParts::All, |outer| outer.held_parts),
         };
-        let is_held = match held_parts {
-            HeldParts::All => true,
-            HeldParts::OutsideTheStack => !is_on_stack(address, self.outer_frame),
-            HeldParts::None => false,
+
+        let type_name = without_pointers(type_name);
+        let held_parts = if !of_outer.include(span) {
+            HeldParts::None
+        } else if is_one_of(type_name, &STANDARD) {
+            HeldParts::All
+        } else {
+            HeldParts::Within(span)
         };
-        self.next = Some(Origin { is_held, type_name });
+        self.next = Some(Origin { type_name, held_parts });
     }
 
     fn scalar(&mut self, head: &[u8], body: &[u8]) {
@@ -162,7 +178,7 @@ impl TokenSink for ValueHasher {
             order = scalar_digest(head, body);
             self.digest.ordered_parts = self.digest.ordered_parts.wrapping_add(!content);
         }
-        self.add(PartHashes { content, order }, origin.is_held);
+        self.add(PartHashes { content, order }, origin.is_held());
 
         self.bytes_since_pause += BYTES_PER_SCALAR + body.len();
         if self.bytes_since_pause >= BYTES_PER_PAUSE {
@@ -173,18 +189,9 @@ impl TokenSink for ValueHasher {
 
     fn open(&mut self, Collection { is_map, has_fields, .. }: Collection) {
         let origin = self.take_origin();
-        let held_parts = if has_fields && origin.is_held {
-            HeldParts::OutsideTheStack
-        } else if origin.is_held_as(&COLLECTIONS) {
-            HeldParts::All
-        } else {
-            HeldParts::None
-        };
-
         self.open.push(OpenPart {
             hashes: PartHashes::default(),
-            is_held: origin.is_held,
-            held_parts,
+            held_parts: origin.held_parts,
             is_map,
             has_order: !is_map && (has_fields || origin.is_held_as(&SEQUENCES)),
             elements: 0,
@@ -193,9 +200,10 @@ impl TokenSink for ValueHasher {
     }
 
     fn close(&mut self) {
-        if let Some(OpenPart { hashes, is_held, is_map, .. }) = self.open.pop() {
+        if let Some(OpenPart { hashes, held_parts, is_map, .. }) = self.open.pop() {
             let major = u64::from(if is_map { MAP } else { LIST });
             let content = mix(major, hashes.content);
+            let is_held = held_parts != HeldParts::None;
             self.add(PartHashes { content, order: mix(major, hashes.order) }, is_held);
         }
     }
@@ -217,12 +225,12 @@ mod tests {
     use std::sync::Arc;
 
     use serde::Serializer;
-    use serde::ser::SerializeStruct;
+    use serde::ser::{SerializeStruct, SerializeTuple};
 
     use super::*;
 
     fn digest(value: impl Serialize) -> Digest {
-        digest_of(&*black_box(Box::new(value))).expect("the value has a readable form")
+        digest_of(&value).expect("the value has a readable form")
     }
 
     /// Whether two nodes with these values accuse each other.
@@ -269,8 +277,20 @@ mod tests {
         check(|it| Newtype(Some(Box::new(it))));
         check(|field| Variant::Struct { field });
         check(|it| Variant::Tuple(it, 0));
-        check(|field| HashMap::from([(1, vec![Field { field }])]));
-        check(|field| BTreeMap::from([(1, Box::new(Field { field }))]));
+        check(|it| HashMap::from([(1, vec![it])]));
+        check(|it| BTreeMap::from([(1, Arc::new((0, Ok::<_, u8>(it))))]));
+        check(|field| vec![Some(Field { field })]);
+    }
+
+    #[test]
+    fn a_struct_behind_a_pointer_hides_only_its_order() {
+        let jobs = |field: Vec<u8>| vec![Field { field }];
+        assert!(!differ(jobs(vec![1, 2]), jobs(vec![2, 1])));
+        assert!(differ(jobs(vec![1, 2]), jobs(vec![1, 2, 2])));
+        assert!(differ(
+            vec![Field { field: 1 }, Field { field: 2 }],
+            vec![Field { field: 2 }, Field { field: 1 }]
+        ));
     }
 
     fn set() -> HashSet<u8> {
@@ -291,6 +311,26 @@ mod tests {
         }
     }
 
+    #[derive(Clone, Serialize)]
+    #[serde(into = "Box<Field<Vec<u8>>>")]
+    struct ProxiedOnHeap(HashSet<u8>);
+
+    impl From<ProxiedOnHeap> for Box<Field<Vec<u8>>> {
+        fn from(ProxiedOnHeap(set): ProxiedOnHeap) -> Self {
+            Box::new(Field { field: listed(&set) })
+        }
+    }
+
+    struct AsTuple(HashSet<u8>);
+
+    impl Serialize for AsTuple {
+        fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+            let mut tuple = out.serialize_tuple(self.0.len())?;
+            self.0.iter().try_for_each(|element| tuple.serialize_element(element))?;
+            tuple.end()
+        }
+    }
+
     /// Writes its set in several ways that look ordered.
     struct Disguised(HashSet<u8>);
 
@@ -298,7 +338,8 @@ mod tests {
         fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
             let list = listed(&self.0);
             let text: Vec<String> = list.iter().map(u8::to_string).collect();
-            let mut fields = out.serialize_struct("Disguised", 5)?;
+            let mut fields = out.serialize_struct("Disguised", 6)?;
+            fields.serialize_field("on_heap", &*Arc::new(list.clone()))?;
             fields.serialize_field("list", &list)?;
             fields.serialize_field("slice", &list[..])?;
             fields.serialize_field("text", &text.join(","))?;
@@ -334,6 +375,9 @@ mod tests {
         check(|| set().into_iter().collect::<BinaryHeap<_>>());
         check(|| Proxied(set()));
         check(|| vec![Some(Proxied(set()))]);
+        check(|| Field { field: ProxiedOnHeap(set()) });
+        check(|| Field { field: AsTuple(set()) });
+        check(|| vec![Disguised(set())]);
         check(|| Field { field: Disguised(set()) });
         check(|| With(set(), 0));
         check(|| Field { field: Nested(set()) });

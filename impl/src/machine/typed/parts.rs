@@ -160,8 +160,8 @@ impl<S: State> AnyValue for SharedValue<S> {
     }
 
     fn digest(&self) -> ValueDigest {
-        let state = self.value.blocking_read(|value| Box::new(value.state.clone()));
-        Box::new(move || digest_of(&*state))
+        let state = self.value.blocking_read(|value| value.state.clone());
+        Box::new(move || digest_of(&state))
     }
 
     fn fingerprint(&self) -> Option<Fingerprint> {

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 
 use super::cbor::DecodeProgress;
-use super::cbor::writer::{Collection, TokenSink, emit};
+use super::cbor::writer::{Collection, MemorySpan, TokenSink, emit};
 use super::stack::levels_of_this_thread;
 
 /// Every text in here is a part of the program, so a message may quote it.
@@ -65,7 +65,7 @@ impl TokenSink for Surveyor<'_, '_> {
         }
     }
 
-    fn part_type(&mut self, type_name: &'static str) {
+    fn value(&mut self, type_name: &'static str, _: MemorySpan) {
         if self.is_new(type_name) && has_shared_cell(type_name) {
             self.found.shared_cell.get_or_insert(type_name);
         }
