@@ -20,6 +20,7 @@ use crate::machine::schedule::{BYTES_PER_ENTRY, SnapshotSchedule};
 use crate::machine::sessions::{CommandOutcome, Sessions, command_end, comparison_in};
 use crate::machine::snapshots::Snapshots;
 use crate::machine::{Applied, StateMachine};
+use crate::runtime::clock::span;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::MachineState;
 use crate::telemetry::health::{MachineProgress, Stalls};
@@ -190,7 +191,11 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         let saves_verdict = differs && !self.has_saved_verdict && self.schedule.is_on();
         self.has_saved_verdict &= differs;
 
-        if is_due || is_needed || saves_verdict || self.real == RealSnapshot::Wanted {
+        if (is_due && self.has_rested())
+            || is_needed
+            || saves_verdict
+            || self.real == RealSnapshot::Wanted
+        {
             self.snapshot()?;
         }
 
@@ -204,6 +209,11 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             self.commit(last)?;
         }
         Ok(())
+    }
+
+    fn has_rested(&mut self) -> bool {
+        let digest_cost = span(self.machine.standing.digest_cost());
+        self.schedule.has_rested(!self.snapshots.has_room(), digest_cost, self.stalls.clock.now())
     }
 
     fn restore(&mut self, state: MachineState) -> Result<(), String> {

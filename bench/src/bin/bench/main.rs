@@ -61,7 +61,7 @@ struct Arguments {
     /// Measures only what a further group costs in one process.
     #[arg(long, group = "only")]
     groups: bool,
-    /// Measures only what the comparison of the replicas costs, in 20 turns of ten times that length.
+    /// Measures only what the comparison of the replicas costs, in turns of at least that length.
     #[arg(long, group = "only")]
     comparison: bool,
     /// Prints the results as JSON.

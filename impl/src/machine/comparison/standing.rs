@@ -183,6 +183,11 @@ impl SharedStanding {
         self.standing.borrow().id.is_some()
     }
 
+    /// See [`Standing::cost`].
+    pub(crate) fn digest_cost(&self) -> Duration {
+        self.standing.borrow().cost
+    }
+
     pub(crate) fn now(&self) -> Standing {
         self.standing.borrow().clone()
     }
