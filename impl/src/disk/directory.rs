@@ -31,9 +31,21 @@ use crate::peers::{DirectoryId, register};
 
 const LOCK: &str = "lock";
 
-/// The other files that an incomplete directory may contain.
-pub(super) const UNFINISHED: [&str; 6] =
-    [LOCK, "log", "states", "origin", "register", "register.new"];
+/// The other files that an incomplete directory may contain. A transport writes the last six before its node starts.
+pub(super) const UNFINISHED: [&str; 12] = [
+    LOCK,
+    "log",
+    "states",
+    "origin",
+    "register",
+    "register.new",
+    "addresses",
+    "addresses.new",
+    "history",
+    "history.new",
+    "evidence",
+    "evidence.new",
+];
 
 /// An open directory. No other process can open it until this value is dropped.
 #[derive(Debug)]

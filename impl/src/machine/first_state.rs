@@ -78,6 +78,11 @@ impl<M: StateMachine> Sessions<M> {
         self.typed_parts().is_none() && (self.is_durable() || !self.machine.is_blank())
     }
 
+    /// Whether the machine's snapshot has bytes that only a first state can keep.
+    pub(crate) fn has_hidden_data(&mut self) -> bool {
+        self.may_hide_data() && self.measure(EntryId::ZERO).is_ok_and(|(_, bytes)| bytes > 0)
+    }
+
     /// Writes the first snapshot for the new directory `own` of a founder.
     pub(crate) fn write_first_state(
         &mut self,

@@ -60,6 +60,8 @@ pub struct Builder {
     pub(crate) stamper: Option<Stamper>,
     /// A test's cluster also starts a state machine that lacks its stamp.
     pub(crate) may_lack_stamp: bool,
+    /// [`Builder::open`] has stored the first state, if the directory was new.
+    pub(super) has_opened_directory: bool,
     pub(crate) verify: Verify,
     pub(super) first_state: FirstState,
     /// See [`Builder::found_after`].
@@ -100,6 +102,7 @@ impl Builder {
             preferred: PreferredLeaders::default(),
             stamper: None,
             may_lack_stamp: false,
+            has_opened_directory: false,
             verify: Verify::Off,
             first_state: FirstState::Unowned,
             after: EntryId::ZERO,

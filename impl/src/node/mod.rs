@@ -72,7 +72,8 @@ pub enum StartError {
         .0.display()
     )]
     OtherFirstState(PathBuf),
-    /// The directory is empty, and the transport cannot tell whether this node had another one.
+    /// The directory is empty. The transport cannot tell whether this node had another one, or the machine has a
+    /// first state that only [`Builder::create_directory`] can store.
     #[error(
         "{} has no vote and no entry, so this node may have lost its disk. Check the path and the \
          mount. {REPLACE}. {RECOVER}. Only if this id has never been used, call \
@@ -157,7 +158,7 @@ impl Builder {
     /// * [`StartError::Params`] if [`Params::validate`](quorate_spec::Params::validate) fails.
     /// * [`StartError::Limits`] if [`Limits::validate`](crate::Limits::validate) fails.
     /// * [`StartError::NotCreated`] for an empty [`DiskStorage`](crate::disk::DiskStorage) with a transport of your
-    ///   own. A new node needs [`Builder::create_directory`] first.
+    ///   own, or with a machine that holds data. A new node needs [`Builder::create_directory`] first.
     /// * [`StartError::ClockStops`] if the clock is unsuitable for a lease.
     /// * [`StartError::WrongStore`] and [`StartError::OtherType`] if the stored state is not this node's or this type's.
     /// * [`StartError::NoStamp`] if the state machine needs a stamp, and gets none.
@@ -272,6 +273,7 @@ impl Builder {
         if let Some(past) = &self.past
             && node.log().base() == EntryId::ZERO
         {
+            past.refuse_unstored_state(&mut sessions)?;
             let settled = sessions.settle_first_state(past.origin, self.has_snapshots());
             settled.map_err(|it| StartError::NotRestored {
                 last: EntryId::ZERO,
@@ -395,7 +397,8 @@ impl RunningNode {
     /// known to be damaged. Dropping the future does not stop the shutdown.
     pub async fn shutdown(self) -> StopReason {
         if self.handle.proposer.writes.close() {
-            let (node, grace) = (self.handle.clone(), self.grace);
+            let node = self.handle.clone();
+            let grace = self.grace;
             tokio::spawn(async move {
                 let _ = tokio::time::timeout(grace, node.proposer.writes.drained()).await;
                 node.control.send(Control::Shutdown).await.is_ok()

@@ -253,6 +253,7 @@ impl Builder {
         // opened first: if another process uses both, the error should name the directory.
         let listening = if is_new { Some(self.listen(&site).await?) } else { None };
         let (storage, machine) = self.open_directory(&site, is_new, members, machine).await?;
+        self.has_opened_directory = true;
 
         match self.start_network(site, listening, &storage).await {
             Ok((network, wire)) => self.start_over_tcp(storage, network, wire, machine).await,

@@ -1,6 +1,6 @@
 //! Compares how a node is started with how its directory began.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_spec::{Durable, EntryId, Term};
 use tracing::warn;
@@ -10,9 +10,11 @@ use super::builder::Builder;
 use crate::disk::DiskStorage;
 use crate::disk::first_snapshot::undo_creation;
 use crate::disk::origin::{ORIGIN, Origin, hash_of};
+use crate::machine::StateMachine;
 use crate::machine::export::ExportReader;
 use crate::machine::first_state::{FirstState, SKIPPED_INDICES};
 use crate::machine::replaced_state::ReplacedState;
+use crate::machine::sessions::Sessions;
 use crate::peers::Register;
 use crate::storage::Storage;
 use crate::transport::Wire;
@@ -24,6 +26,21 @@ pub(super) struct DirectoryPast {
     pub(super) replaced: ReplacedState,
     /// The register of a founder that meets the others through letters.
     pub(super) founders: Option<Register>,
+    /// The directory, if it is new and the program has not let the node store a first state in it.
+    uncreated: Option<PathBuf>,
+}
+
+impl DirectoryPast {
+    /// Refuses data on which the founders would not agree, or to which a node that joins would apply the log.
+    pub(super) fn refuse_unstored_state(
+        &self,
+        machine: &mut Sessions<impl StateMachine>,
+    ) -> Result<(), StartError> {
+        match &self.uncreated {
+            Some(directory) if machine.has_hidden_data() => Err(not_created(directory)),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Whether a directory has begun with the first state that the program names.
@@ -49,7 +66,13 @@ impl Builder {
         let founders = if has_handshake { None } else { without_handshake(disk, origin, wire)? };
 
         self.check_source(disk, false)?;
-        Ok(Some(DirectoryPast { origin, replaced: ReplacedState::of(disk, origin), founders }))
+        let is_uncreated = !self.has_opened_directory && is_empty(disk, origin);
+        Ok(Some(DirectoryPast {
+            origin,
+            replaced: ReplacedState::of(disk, origin),
+            founders,
+            uncreated: is_uncreated.then(|| disk.path().to_path_buf()),
+        }))
     }
 
     /// Only a directory can begin with a state, so any other storage would drop that state in silence.
@@ -135,22 +158,33 @@ fn match_export(disk: &DiskStorage, origin: Option<Origin>, path: &Path) -> Sour
     }
 }
 
+/// Whether the directory has no first state, no vote and no entry.
+fn is_empty(disk: &DiskStorage, origin: Option<Origin>) -> bool {
+    let Durable { hard_state, log } = disk.recovered();
+    let has_begun = hard_state.current_term > Term(0) || log.last() != EntryId::ZERO;
+    !has_begun && origin.is_none() && disk.register().choice().digest.is_none()
+}
+
+fn not_created(directory: &Path) -> StartError {
+    // If this fails, `create_directory` names the directory that is in its way.
+    let _ = undo_creation(directory);
+    StartError::NotCreated(directory.to_path_buf())
+}
+
 /// Takes over what the handshake of the built-in transport does. Returns the register, if letters can do the rest.
 fn without_handshake(
     disk: &DiskStorage,
     origin: Option<Origin>,
     wire: &Wire,
 ) -> Result<Option<Register>, StartError> {
+    if is_empty(disk, origin) {
+        return Err(not_created(disk.path()));
+    }
+
     let register = disk.register();
     let has_state = register.choice().digest.is_some();
     if origin.is_none() && !has_state {
-        let Durable { hard_state, log } = disk.recovered();
-        if hard_state.current_term > Term(0) || log.last() != EntryId::ZERO {
-            return Ok(None);
-        }
-        // If this fails, `create_directory` names the directory that is in its way.
-        let _ = undo_creation(disk.path());
-        return Err(StartError::NotCreated(disk.path().to_path_buf()));
+        return Ok(None);
     }
 
     if wire.letters.is_some() {

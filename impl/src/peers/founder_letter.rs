@@ -77,10 +77,11 @@ impl PeerRecords {
         if letter.fingerprint != self.fingerprint(from) {
             let offer = letter.offer.as_ref().and_then(|it| StateOffer::parse(it, &self.founders));
             let offer = offer.filter(|_| self.state.is_open());
-            return Ok(vec![FoundingEvent::Offered(
-                from,
-                offer.ok_or(FounderDiscord::OtherFounders)?,
-            )]);
+            let offered = FoundingEvent::Offered(from, offer.ok_or(FounderDiscord::OtherFounders)?);
+            if self.step(own, offered).lacks_median() {
+                return Err(FounderDiscord::OtherFounders);
+            }
+            return Ok(vec![offered]);
         }
 
         // A founder that has begun speaks for all, because the others may be gone by now (rule 4).
@@ -121,7 +122,8 @@ mod tests {
         let mut begun = PeerRecords::fresh(one, ALL.into());
         begun.met = [(two, DirectoryId::new(20)), (three, DirectoryId::new(30))].into();
         begun.missing.clear();
-        let (letter, late) = (begun.letter(one, 10), PeerRecords::fresh(three, ALL.into()));
+        let letter = begun.letter(one, 10);
+        let late = PeerRecords::fresh(three, ALL.into());
 
         let events = late.hear((three, 30), one, &letter).expect("the directories agree");
         let after = events.into_iter().fold(late.clone(), |notes, it| notes.step(three, it));

@@ -17,7 +17,7 @@
 //!    notes, the late founder notes them and takes part.
 //!
 //! If the cluster begins with a state, the same list also means the same state. The fingerprint in the
-//! handshake then covers both, so it needs no new frame, and older releases refuse such a founder too.
+//! handshake then covers both, so it needs no frame of its own.
 //! Founders whose snapshots differ first choose one of them: see `first_state`.
 //!
 //! Notes are durable before another node hears of them, and so is the end of the founding. A crash
@@ -133,6 +133,11 @@ impl PeerRecords {
             if self.missing.contains(id) { self.offers.get(id).copied() } else { Some(own) }
         };
         self.founders.iter().map(offer_of).collect()
+    }
+
+    /// Whether all founders have made their offers, and none of these can be chosen.
+    pub(super) fn lacks_median(&self) -> bool {
+        self.all_offers().is_some_and(|offers| median(offers).is_none())
     }
 
     /// Compares the node's directory with the first one.

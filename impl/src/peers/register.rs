@@ -269,6 +269,12 @@ impl Register {
         self.notes().state
     }
 
+    /// Whether this founder and the one with this offer can still agree on a first state.
+    pub(crate) fn can_agree_with(&self, offer: StateOffer) -> bool {
+        let notes = self.notes();
+        notes.state.can_weigh(offer) && !notes.lacks_median()
+    }
+
     /// Whether this founder has borrowed its first state, or may still do so.
     pub(crate) fn may_lack_state(&self) -> bool {
         let choice = self.choice();
@@ -371,7 +377,7 @@ pub(super) fn print(own: u64, notes: &PeerRecords) -> String {
     if let Some(state) = notes.state.digest {
         text += &format!("state {state:016x}\n");
     }
-    // Release 4 cannot read these two lines. They go once the founding is complete.
+    // These two lines go once the founding is complete.
     if let Some(StateExtent { last, bytes }) = notes.state.open {
         text += &format!("choosing {} {} {bytes}\n", last.term.0, last.index.0);
     }

@@ -47,7 +47,7 @@ pub(crate) async fn takes_offer(
             "the snapshots of the founders differ, so this node will save its own data and begin with another founder's"
         );
     }
-    Ok(register.choice().can_weigh(offer))
+    Ok(register.can_agree_with(offer))
 }
 
 /// Follows a late founder's refusal, with the founders' directories and a checksum.

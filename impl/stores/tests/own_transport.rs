@@ -1,15 +1,18 @@
-//! Nodes with a `DiskStorage` and a transport without the built-in handshake.
+//! Nodes with a `DiskStorage` and a transport that the program has put together.
 
 use std::fs;
+use std::sync::Arc;
 
 use quorate::disk::{DiskOptions, DiskStorage};
 use quorate::memory::Network;
+use quorate::storage::Storage;
+use quorate::tcp::{NetLimits, TcpOptions, TcpTransport};
 use quorate::transport::Wire;
-use quorate::{NodeError, NodeId, ReadLevel, RunningNode, StartError};
+use quorate::{NodeError, NodeId, ReadLevel, RunningNode, Site, StartError};
 use quorate_spec::Configuration;
 
 use crate::first_state::Place;
-use crate::rig::{builder, eventually, eventually_async};
+use crate::rig::{builder, eventually, eventually_async, site};
 use crate::text_store::TextStore;
 
 struct Founders {
@@ -51,6 +54,34 @@ impl Founders {
         builder(id.0).start(storage, wire, machine.reopened())
     }
 
+    /// Starts node 1 on the built-in transport, without `Builder::open`.
+    async fn start_over_tcp(&self, machine: &TextStore) -> Result<(), StartError> {
+        let open = || DiskStorage::open(self.place.path(1), options(1)).ok();
+        let storage = eventually("the directory opens", open).await;
+        let Site { cluster, listen, peers, security, .. } = site(&self.place.path(1));
+        let options = TcpOptions {
+            cluster,
+            id: NodeId(1),
+            listen,
+            addresses: peers,
+            security,
+            limits: NetLimits::default(),
+            register: storage.register(),
+            chunks: storage.chunks(),
+        };
+        let (network, arrivals) = TcpTransport::start(options).await.expect("a port is free");
+        let network = Arc::new(network);
+        let letters = Some(arrivals.letters);
+        let wire = Wire { transport: network.clone(), packets: arrivals.packets, letters };
+
+        let outcome = match builder(1).start(storage, wire, machine.reopened()) {
+            Ok(node) => Ok(node.shutdown().await),
+            Err(error) => Err(error),
+        };
+        network.shutdown().await;
+        outcome.map(drop)
+    }
+
     async fn found(&self, machines: &[TextStore]) -> Vec<RunningNode> {
         let mut nodes = Vec::new();
         for (id, machine) in (1..).zip(machines) {
@@ -85,7 +116,8 @@ async fn an_emptied_node_is_refused_and_its_own_directory_is_not() {
         let mut nodes = founders.found(&[blank(), blank(), blank()]).await;
         append(&nodes).await;
         nodes.remove(2).shutdown().await;
-        let (directory, kept) = (founders.place.path(3), founders.place.path("kept"));
+        let directory = founders.place.path(3);
+        let kept = founders.place.path("kept");
         fs::rename(&directory, &kept).expect("the directory is closed");
 
         let joins = DiskOptions::new(7, NodeId(3), Configuration::default());
@@ -137,7 +169,8 @@ async fn a_founder_that_is_created_a_second_time_takes_no_part() {
 async fn founders_agree_on_the_data_of_their_majority_through_letters() {
     for machine in [TextStore::plain, TextStore::with] {
         for texts in [["older and longer", "today", "today"], ["today"; 3]] {
-            let (founders, machines) = (Founders::new(true), texts.map(machine));
+            let founders = Founders::new(true);
+            let machines = texts.map(machine);
             append(&founders.found(&machines).await).await;
             for machine in &machines {
                 assert_eq!(machine.file().text.trim_end_matches('+'), "today");
@@ -148,8 +181,23 @@ async fn founders_agree_on_the_data_of_their_majority_through_letters() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_with_a_state_and_without_letters_are_refused() {
-    let (founders, machine) = (Founders::new(false), TextStore::plain("data"));
+    let founders = Founders::new(false);
+    let machine = TextStore::plain("data");
     founders.create(1, &machine).await.expect("the directory is new");
     let refused = founders.start(options(1), &machine).await.expect_err("the states may differ");
     assert_eq!(refused, StartError::NeedsLetters);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_a_tcp_transport_only_a_machine_with_data_needs_a_created_directory() {
+    Founders::new(true).start_over_tcp(&blank()).await.expect("it has no first state");
+
+    for machine in [TextStore::plain("data"), TextStore::with("data")] {
+        let founders = Founders::new(true);
+        let refused = founders.start_over_tcp(&machine).await;
+        assert_eq!(refused, Err(StartError::NotCreated(founders.place.path(1))));
+
+        eventually_async("it is created", async || founders.create(1, &machine).await.ok()).await;
+        founders.start_over_tcp(&machine).await.expect("the first state is stored");
+    }
 }

@@ -20,8 +20,9 @@ async fn a_salvaged_state_survives_a_restart_with_or_without_found_from_machine(
     node.shutdown().await;
 
     for founder in [builder(1), builder(1).found_from_machine()] {
-        let (new, salvaged, restarted) =
-            (Place::new("new", 1), Journal::default(), Journal::default());
+        let new = Place::new("new", 1);
+        let salvaged = Journal::default();
+        let restarted = Journal::default();
         old.salvage(1).read(salvaged.clone()).await.expect("the directory is intact");
         new.try_open((1, founder.clone()), salvaged).await.expect("it opens").shutdown().await;
         read(&new.try_open((1, founder), restarted.clone()).await.expect("it opens")).await;
@@ -43,7 +44,8 @@ async fn founders_in_memory_begin_with_the_data_of_their_majority_although_their
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_outvoted_founder_never_continues_with_its_own_snapshot() {
     for keeps_note in [true, false] {
-        let (place, stores) = (Place::new("shop", 2), ["own", "longest"].map(TextStore::plain));
+        let place = Place::new("shop", 3);
+        let stores = crate::text_store::outvoted(TextStore::plain);
         let one = stores[0].open(&place, 1).await;
         let register = place.path("1/register");
         let copy = |from: &str, to: &str| {
@@ -57,24 +59,26 @@ async fn an_outvoted_founder_never_continues_with_its_own_snapshot() {
 
         stores[0].file().failure = keeps_note.then_some(Failure::HalfRestore);
         let two = stores[1].open(&place, 2).await;
+        let three = stores[2].open(&place, 3).await;
         if keeps_note {
             crate::rig::soon("the node fails", one.handle().stopped()).await;
         } else {
             read(&one).await;
         }
-        tokio::join!(one.shutdown(), two.shutdown());
+        tokio::join!(one.shutdown(), two.shutdown(), three.shutdown());
         let text = fs::read_to_string(register).expect("it exists");
         assert_eq!(text.contains("borrowed"), keeps_note);
 
         fs::remove_dir_all(place.path("1/states")).expect("the directory is closed");
         copy("own", "1/states");
-        agree_on("longest+", &place, &["", ""].map(TextStore::plain)).await;
+        agree_on("longest+", &place, &[""; 3].map(TextStore::plain)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founder_with_data_and_one_without_bytes_refuse_each_other() {
-    let (place, stores) = (Place::new("shop", 2), ["salvaged", ""].map(TextStore::plain));
+    let place = Place::new("shop", 2);
+    let stores = ["salvaged", ""].map(TextStore::plain);
     stores[1].file().header = Header::Lazy;
     let nodes = open_all(&place, &stores).await;
     refuse_each_other(&nodes[0], &nodes[1]).await;
@@ -83,7 +87,8 @@ async fn a_founder_with_data_and_one_without_bytes_refuse_each_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_machine_that_joins_keeps_no_data_of_its_own() {
     for text in ["stray", ""] {
-        let (place, first) = (Place::new("shop", 1), TextStore::plain(""));
+        let place = Place::new("shop", 1);
+        let first = TextStore::plain("");
         first.file().header = Header::Lazy;
         let leader = first.open(&place, 1).await;
         propose(&leader, "+").await;
@@ -113,7 +118,8 @@ async fn a_log_that_began_with_no_bytes_is_never_applied_to_other_data() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_an_earlier_release_stores_its_first_state_at_its_next_start() {
     // A blank machine gets the directory that release 16 gave to each machine in memory.
-    let (place, old) = (Place::new("shop", 1), TextStore::plain("seed"));
+    let place = Place::new("shop", 1);
+    let old = TextStore::plain("seed");
     old.file().is_blank = true;
     agree_on("seed+", &place, &[old]).await;
     assert!(!place.path("1/origin").exists());
@@ -126,7 +132,8 @@ async fn a_directory_of_an_earlier_release_stores_its_first_state_at_its_next_st
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_machine_whose_snapshot_fails_founds_a_cluster_only_if_snapshots_are_off() {
-    let (place, machine) = (Place::new("shop", 1), TextStore::plain(""));
+    let place = Place::new("shop", 1);
+    let machine = TextStore::plain("");
     machine.file().failure = Some(Failure::Snapshot);
     let error =
         place.try_open((1, builder(1)), machine.clone()).await.expect_err("it may have data");

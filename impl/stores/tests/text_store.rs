@@ -142,6 +142,13 @@ impl DurableState for TextStore {
     }
 }
 
+/// Three founders, of which the second and the third have equal snapshots.
+pub(crate) fn outvoted(machine: fn(&str) -> TextStore) -> [TextStore; 3] {
+    let stores = ["own", "longest", "longest"].map(machine);
+    stores.iter().for_each(|store| store.file().header = Header::Fixed(0));
+    stores
+}
+
 pub(crate) async fn open_all(place: &Place, stores: &[TextStore]) -> Vec<TcpNode> {
     let mut nodes = Vec::new();
     for (id, store) in (1..).zip(stores) {
@@ -166,7 +173,8 @@ pub(crate) async fn agree_on(text: &str, place: &Place, stores: &[TextStore]) {
 /// The data that this founder has saved.
 pub(crate) async fn saved(place: &Place, id: u64) -> Option<String> {
     let file = Some(place.path(id).join("replaced.export")).filter(|file| file.exists())?;
-    let (other, store) = (Place::new("other", 1), TextStore::default());
+    let other = Place::new("other", 1);
+    let store = TextStore::default();
     let node = other.try_open((1, builder(1).found_from_export(file)), store.clone()).await;
     node.expect("the export is whole").shutdown().await;
     Some(store.file().text.clone())

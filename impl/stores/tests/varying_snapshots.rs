@@ -3,7 +3,7 @@
 
 use crate::first_state::{Place, add, refuse_each_other};
 use crate::rig::{Journal, builder, eventually, metric, propose, soon};
-use crate::text_store::{Failure, Header, TextStore, agree_on, open_all, saved};
+use crate::text_store::{Failure, Header, TextStore, agree_on, open_all, outvoted, saved};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_whose_snapshots_have_the_time_or_their_id_found_a_cluster() {
@@ -47,14 +47,16 @@ async fn the_data_of_the_majority_wins_although_no_two_snapshots_are_equal() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_without_bytes_has_no_say() {
-    let (place, stores) = (Place::new("shop", 3), ["", "", "data"].map(TextStore::with));
+    let place = Place::new("shop", 3);
+    let stores = ["", "", "data"].map(TextStore::with);
     stores.iter().for_each(|store| store.file().header = Header::Lazy);
     agree_on("data+", &place, &stores).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_joins_loses_its_stray_data_however_long_the_leader_takes_to_commit() {
-    let (place, stores) = (Place::new("shop", 1), ["", "stray", ""].map(TextStore::with));
+    let place = Place::new("shop", 1);
+    let stores = ["", "stray", ""].map(TextStore::with);
     stores[0].file().header = Header::Lazy;
     let leader = stores[0].open(&place, 1).await;
     propose(&leader, "+").await;
@@ -81,13 +83,15 @@ async fn a_founder_that_fails_at_any_step_of_the_replacement_loses_nothing() {
     for failure in
         [Failure::Snapshot, Failure::HalfRestore, Failure::BeforeCommit, Failure::AfterCommit]
     {
-        let (place, stores) = (Place::new("shop", 2), ["own", "longest"].map(TextStore::with));
+        let place = Place::new("shop", 3);
+        let stores = outvoted(TextStore::with);
         let one = stores[0].open(&place, 1).await;
         stores[0].file().failure = Some(failure);
         let two = stores[1].open(&place, 2).await;
+        let three = stores[2].open(&place, 3).await;
         let reason = soon("the node fails", one.handle().stopped()).await;
         assert!(reason.to_string().contains("planned"), "{reason}");
-        tokio::join!(one.shutdown(), two.shutdown());
+        tokio::join!(one.shutdown(), two.shutdown(), three.shutdown());
         stores[0].file().failure = None;
         let refused =
             place.salvage(1).read(stores[0].clone()).await.expect_err("it lacks the state");
@@ -132,7 +136,8 @@ async fn a_founding_that_release_3_has_begun_is_completed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_that_have_refused_each_other_as_in_release_4_agree_after_a_restart() {
     for canonical in [[true, true], [true, false], [false, true]] {
-        let (place, stores) = (Place::new("shop", 2), ["own", "longest"].map(TextStore::with));
+        let place = Place::new("shop", 2);
+        let stores = ["same"; 2].map(TextStore::with);
         stores.iter().zip(canonical).for_each(|(store, it)| store.file().is_canonical = it);
         let nodes = open_all(&place, &stores).await;
         refuse_each_other(&nodes[0], &nodes[1]).await;
@@ -140,7 +145,24 @@ async fn founders_that_have_refused_each_other_as_in_release_4_agree_after_a_res
             node.shutdown().await;
             store.file().is_canonical = false;
         }
-        agree_on("longest+", &place, &stores).await;
+        agree_on("same+", &place, &stores).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_majority_the_longer_state_does_not_win() {
+    for machine in [TextStore::with, TextStore::plain] {
+        let place = Place::new("shop", 2);
+        let stores = ["today", "older and longer"].map(machine);
+        let nodes = open_all(&place, &stores).await;
+        refuse_each_other(&nodes[0], &nodes[1]).await;
+        for node in nodes {
+            node.shutdown().await;
+        }
+
+        // The advice. The two snapshots still differ in their time.
+        std::fs::rename(place.path(2), place.path("kept")).expect("the directory is closed");
+        agree_on("today+", &place, &[stores[0].clone(), machine("today")]).await;
     }
 }
 
@@ -157,7 +179,8 @@ async fn founders_that_name_their_machines_as_the_first_state_must_have_the_same
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_cannot_write_a_snapshot_founds_nothing_unless_a_commit_helps() {
     for failure in [Failure::Snapshot, Failure::SnapshotPanics] {
-        let (place, stores) = (Place::new("shop", 2), ["data"; 2].map(TextStore::with));
+        let place = Place::new("shop", 2);
+        let stores = ["data"; 2].map(TextStore::with);
         stores[0].file().failure = Some(failure);
         let refused = place.try_open((1, builder(1)), stores[0].reopened()).await;
         let error = refused.expect_err("the others would lack its data").to_string();

@@ -3,6 +3,7 @@
 //! Bytes cannot tell a timestamp from different data, so the founders cannot refuse each other. They begin with the
 //! *median* snapshot, in the order of length and digest. If a majority has the same bytes, these are the median.
 //! If its bytes vary, the median is still one of its snapshots, unless another one's length lies among theirs.
+//! An even number of snapshots has two in the middle. If their lengths differ, the founders do refuse each other.
 //!
 //! 1. A founder that refuses another one's fingerprint sends an *offer*, which describes its snapshot.
 //! 2. A founder that has heard all others *borrows* the median, unless that is its own state. It takes over the
@@ -87,7 +88,7 @@ impl StateChoice {
 
     /// Whether this founder's state and the offered one may be the same data.
     pub(crate) fn can_weigh(self, offer: StateOffer) -> bool {
-        self.offer().is_some_and(|own| median(vec![own, offer]).is_some())
+        self.offer().is_some_and(|own| candidates(vec![own, offer]).is_some())
     }
 
     pub(super) fn offer(self) -> Option<StateOffer> {
@@ -95,14 +96,23 @@ impl StateChoice {
     }
 }
 
-/// The median of the offers, or the longer of two. `None` if the states are different for certain, because they
-/// end with different entries.
-pub(super) fn median(mut offers: Vec<StateOffer>) -> Option<StateOffer> {
+/// The offers that count, in order. `None` if there is none. Also if the states are different for certain, because
+/// they end with different entries.
+fn candidates(mut offers: Vec<StateOffer>) -> Option<Vec<StateOffer>> {
     offers.retain(|offer| offer.extent.last != EntryId::ZERO);
     offers.sort_by_key(|offer| (offer.extent.bytes, offer.digest));
 
-    let median = *offers.get(offers.len() / 2)?;
-    offers.iter().all(|offer| offer.extent.last == median.extent.last).then_some(median)
+    let last = offers.first()?.extent.last;
+    offers.iter().all(|offer| offer.extent.last == last).then_some(offers)
+}
+
+/// The median of the offers that count. `None` if it would lie between two lengths, because no majority then says
+/// which data is right.
+pub(super) fn median(offers: Vec<StateOffer>) -> Option<StateOffer> {
+    let offers = candidates(offers)?;
+    let lower = offers[(offers.len() - 1) / 2];
+    let upper = offers[offers.len() / 2];
+    (lower.extent.bytes == upper.extent.bytes).then_some(upper)
 }
 
 /// Begins an offer. Its last byte is the version. A founder with version 1 would choose the longest state.

@@ -27,6 +27,8 @@ struct ChoosingFounders {
     notes: [PeerRecords; 3],
     stores: [Option<u64>; 3],
     median: Option<u64>,
+    /// Only two stores count, and their lengths differ.
+    is_tie: bool,
     late: Option<(usize, FoundingEvent)>,
 }
 
@@ -115,8 +117,8 @@ fn pairs() -> impl Iterator<Item = (usize, usize)> {
     ALL.into_iter().flat_map(|one| ALL.map(|two| (one, two))).filter(|(one, two)| one != two)
 }
 
-const AGREES: &str = "a founder serves only with the median state";
-const ENDS: &str = "every founder comes to serve";
+const AGREES: &str = "a founder serves only with the median state, and never after a tie";
+const ENDS: &str = "without a tie, every founder comes to serve";
 const STAYS: &str = "a founder with the median state restores nothing";
 
 impl Model for FoundingModel {
@@ -136,7 +138,8 @@ impl Model for FoundingModel {
             });
             // An empty store does not count.
             let median = if stores[0].is_some() { stores[1] } else { stores[2] };
-            ChoosingFounders { notes, stores, median, late: None }
+            let is_tie = matches!(stores, [None, Some(one), Some(two)] if one / 2 != two / 2);
+            ChoosingFounders { notes, stores, median, is_tie, late: None }
         };
         // No rule compares ids, so one order of the stores stands for all.
         all.filter(|stores| stores.is_sorted()).map(begin).collect()
@@ -165,10 +168,13 @@ impl Model for FoundingModel {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::<Self>::always(AGREES, |_, it| {
-                ALL.iter().all(|node| !it.serves(*node) || it.stores[*node] == it.median)
+                let is_right = |node: usize| !it.is_tie && it.stores[node] == it.median;
+                ALL.iter().all(|node| !it.serves(*node) || is_right(*node))
             }),
             // The rounds ignore a late answer, and the same state is reachable without that answer.
-            Property::<Self>::always(ENDS, |model, it| it.late.is_some() || model.ends(it)),
+            Property::<Self>::always(ENDS, |model, it| {
+                it.is_tie || it.late.is_some() || model.ends(it)
+            }),
             Property::<Self>::always(STAYS, |_, it| {
                 ALL.iter()
                     .all(|node| it.stores[*node] != it.median || !it.notes[*node].state.is_borrowed)
