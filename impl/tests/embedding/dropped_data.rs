@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate::{Replica, State, StateMachine, TypedMachine};
+use quorate::{NodeError, Replica, StartError, State, StateMachine, TypedMachine};
 use serde::{Deserialize, Serialize};
 
 use crate::patience::PATIENCE;
@@ -74,7 +74,9 @@ async fn a_renamed_field_keeps_its_jobs_unless_the_program_drops_them() -> Outco
     node.shutdown().await;
 
     let refused = Replica::<Renamed<false>>::open(builder(1), site(folder.path())).await;
-    let why = refused.expect_err("all jobs would be gone").to_string();
+    let refused = refused.expect_err("all jobs would be gone");
+    assert!(matches!(refused, NodeError::Start(StartError::OtherType { .. })), "{refused:?}");
+    let why = refused.to_string();
     for words in ["the field `open`", "serde(rename", "DROPPED_FIELDS"] {
         assert!(why.contains(words), "{why}");
     }
@@ -151,7 +153,8 @@ fn neither_a_rollback_nor_a_dropped_map_shows_the_keys_of_the_map() -> Outcome {
 
     let dropped = TypedMachine::<Forgetful>::default().restore(&mut &before[..]);
     let why = dropped.expect_err("the map has data").to_string();
-    assert!(why.contains("the field `tokens`") && !why.contains(SECRET), "{why}");
+    // The only key of a struct looks like the only key of a map, so it has no name either.
+    assert!(why.contains("would lose a field.") && !why.contains(SECRET), "{why}");
     assert!(!log.has_line_with(&[SECRET]));
     Ok(())
 }

@@ -4,7 +4,6 @@
 //! CBOR stores a struct like a map, and the keys of a map are data. So a message shows `*` for each key that the
 //! program does not have as a name.
 
-use super::cbor::CborForm;
 use super::cbor::DecodeProgress;
 use super::cbor::error_text::is_identifier;
 use super::cbor::items::CborItem;
@@ -37,7 +36,6 @@ pub(super) fn may_be_declared(path: &str, declared: &[&str]) -> bool {
 
 /// Describes stored parts without their data.
 pub(super) struct PartNamer<'a, 'b> {
-    pub(super) form: CborForm,
     pub(super) survey: TypeSurvey,
     pub(super) progress: &'a DecodeProgress<'b>,
 }
@@ -76,19 +74,16 @@ impl PartNamer<'_, '_> {
     }
 
     /// Whether a lost key was a field's name. It may also be left of a flattened map, or of a map that has become a
-    /// struct.
+    /// struct. So it counts only beside a field that the program has, in a struct without `flatten`. Only such a struct
+    /// has a length, and only in the compact form.
     fn is_field(&self, key: CborItem<'_>, map: CborItem<'_>) -> bool {
         if self.is_known(key) {
             return true;
         }
-        // In the compact form, a struct has no length only if it has `flatten`.
-        let has_flatten = self.form == CborForm::Compact && !map.has_length();
-        if has_flatten || !key.to_text().is_some_and(is_identifier) {
-            return false;
-        }
 
-        let keys = map.entries(self.progress).take(MOST_FIELDS).map(|(key, _)| key);
-        let (known, unknown): (Vec<_>, Vec<_>) = keys.partition(|key| self.is_known(*key));
-        unknown.len() == 1 || (map.has_length() && !known.is_empty())
+        let mut keys = map.entries(self.progress).take(MOST_FIELDS).map(|(key, _)| key);
+        map.has_length()
+            && key.to_text().is_some_and(is_identifier)
+            && keys.any(|other| self.is_known(other))
     }
 }
