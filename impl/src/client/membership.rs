@@ -34,7 +34,7 @@ use crate::transport::forward::questions::{AskError, Question};
 
 /// How long a change waits for a leader, and then for each new member's answer.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long it waits for the new member's settings, and for the disk. An earlier release names no settings.
+/// How long it waits for the new member's settings, and for the disk.
 const SHORT_PATIENCE: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -147,7 +147,7 @@ pub(super) enum Errand {
     Founder(FounderLetter),
 }
 
-/// Follows a change that insists. A leader of release 5 ignores the byte, and makes every change anyway.
+/// Follows a change that insists.
 const INSISTS: u8 = 1;
 
 impl Errand {
@@ -195,8 +195,8 @@ pub(crate) fn serve(handle: &Handle, election_timeout: Duration, founders: Optio
     let node = WeakHandle { founders, ..WeakHandle::of(handle) };
 
     if node.founders.is_some() {
-        let (meet, proposer) =
-            (node.clone().meet_founders(election_timeout), handle.proposer.clone());
+        let meet = node.clone().meet_founders(election_timeout);
+        let proposer = handle.proposer.clone();
         let until_stopped = async move {
             tokio::select! {
                 () = proposer.closed() => {}
@@ -275,14 +275,9 @@ impl WeakHandle {
 
     /// Sends the change to the leader as an errand, and waits for the outcome.
     async fn pass_on(&self, change: &MemberChange, leader: NodeId) -> Result<Target, MemberError> {
-        let is_old = self.book.as_ref().is_some_and(|book| !book.is_introduced(leader));
-        let forwarder = match &self.forwarder {
-            Some(forwarder) if !is_old => forwarder,
-            _ => {
-                let reason =
-                    format!("this node cannot pass the change on: make it at node {leader}");
-                return Err(MemberError::Refused(reason));
-            }
+        let Some(forwarder) = &self.forwarder else {
+            let reason = format!("this node cannot pass the change on: make it at node {leader}");
+            return Err(MemberError::Refused(reason));
         };
 
         let question = Errand::Change(change.clone()).to_bytes();

@@ -277,7 +277,7 @@ impl AddressBook {
         self.read().agreement.refusal(peer)
     }
 
-    /// Whether the peer has named its settings. Earlier releases do not.
+    /// Whether the peer has named its settings.
     pub(crate) fn is_introduced(&self, peer: NodeId) -> bool {
         self.read().agreement.peers.contains_key(&peer)
     }

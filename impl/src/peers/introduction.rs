@@ -26,10 +26,10 @@ pub(crate) struct Introduction {
     pub(crate) settled: Option<(Index, Vec<NodeId>)>,
     /// The sender, its members, and the nodes that it is adding.
     pub(crate) nodes: Locations,
-    /// Follows the other fields, if there is one.
+    /// `None` while no node runs on the transport. Otherwise the testimony, the timing and the testimony's evidence
+    /// follow the other fields.
     #[serde(skip)]
     pub(crate) testimony: Option<Testimony>,
-    /// Follows the testimony. Releases before 5 send none, and ignore these bytes.
     #[serde(skip)]
     pub(crate) timing: Option<Timing>,
 }
@@ -71,12 +71,10 @@ pub(crate) fn is_address(text: &str) -> bool {
 impl Introduction {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let bytes = match (&self.testimony, self.timing) {
-            (Some(testimony), Some(timing)) => match &testimony.evidence {
-                Some(evidence) => postcard::to_allocvec(&(self, testimony, timing, evidence)),
-                None => postcard::to_allocvec(&(self, testimony, timing)),
-            },
-            (Some(testimony), None) => postcard::to_allocvec(&(self, testimony)),
-            (None, _) => postcard::to_allocvec(self),
+            (Some(testimony), Some(timing)) => {
+                postcard::to_allocvec(&(self, testimony, timing, &testimony.evidence))
+            }
+            _ => postcard::to_allocvec(self),
         };
         bytes.expect("all lengths are known")
     }
@@ -84,7 +82,7 @@ impl Introduction {
     /// The part whose change is worth a new introduction. The rest changes with each write.
     pub(crate) fn news(&self) -> Introduction {
         let mut news = self.clone();
-        if let Some(evidence) = news.testimony.as_mut().and_then(|it| it.evidence.as_mut()) {
+        if let Some(Testimony { evidence, .. }) = &mut news.testimony {
             evidence.marks.clear();
             evidence.committed.0.clear();
         }
@@ -98,11 +96,9 @@ impl Introduction {
         }
 
         let (mut introduction, rest) = postcard::take_from_bytes::<Introduction>(bytes).ok()?;
-        if let Ok((testimony, rest)) = postcard::take_from_bytes(rest) {
-            let (timing, rest) = postcard::take_from_bytes(rest).ok().unzip();
-            let evidence = rest.and_then(|rest| postcard::from_bytes(rest).ok());
+        if let Ok((testimony, timing, evidence)) = postcard::from_bytes(rest) {
             introduction.testimony = Some(Testimony { evidence, ..testimony });
-            introduction.timing = timing;
+            introduction.timing = Some(timing);
         }
 
         let is_valid =

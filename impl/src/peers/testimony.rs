@@ -1,5 +1,5 @@
 //! The end of an introduction: how far the sender's disk has come, and what the sender knows of the
-//! directories of others. Release 3 sends none, and ignores these bytes.
+//! directories of others.
 
 use std::collections::BTreeMap;
 
@@ -23,9 +23,9 @@ pub(crate) struct Testimony {
     pub(crate) old_copies: BTreeMap<NodeId, OldRun>,
     /// The sender's register.
     pub(crate) met: Directories,
-    /// Follows the introduction's timing. Release 4 sends none, and ignores these bytes.
+    /// Follows the introduction's timing.
     #[serde(skip)]
-    pub(super) evidence: Option<Evidence>,
+    pub(super) evidence: Evidence,
 }
 
 /// The votes and entries behind a testimony's watermarks.

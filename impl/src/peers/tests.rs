@@ -245,9 +245,15 @@ fn run(number: u64, at_start: u64, kept: u64) -> NodeRun {
     NodeRun { number, at_start: mark(at_start), kept: mark(kept) }
 }
 
-fn testify(book: &AddressBook, testimony: Testimony) {
+fn timing() -> Option<Timing> {
+    Some(Timing::new(&Params::new(Duration(10), Duration(1))))
+}
+
+fn testify(book: &AddressBook, mut testimony: Testimony) {
+    testimony.evidence.kept = testimony.run.kept.into();
     book.register().meet(PEER, DirectoryId::new(7)).expect("the register is in memory");
-    let said = Introduction { testimony: Some(testimony), ..Introduction::default() };
+    let said =
+        Introduction { testimony: Some(testimony), timing: timing(), ..Introduction::default() };
     learn(book, PEER, Introduction::from_bytes(&said.to_bytes()).expect("it is valid"));
 }
 
@@ -308,21 +314,10 @@ fn the_history_and_the_testimony_keep_their_form() {
 
     let testimony =
         Testimony { run: run(2, 3, 4), met: [(OTHER, 6)].into(), ..Testimony::default() };
-    let said = Introduction { testimony: Some(testimony), ..Introduction::default() };
-    assert_eq!(said.to_bytes(), [0, 0, 0, 2, 1, 3, 1, 4, 0, 0, 1, 3, 6]);
-}
-
-#[test]
-fn the_timing_follows_the_testimony_where_release_4_ignores_it() {
-    let timing = Some(Timing::new(&Params::new(Duration(10), Duration(1))));
-    let released =
-        Introduction { testimony: Some(Testimony::default()), ..Introduction::default() };
-    let said = Introduction { timing, ..released.clone() };
-    assert_eq!(said.to_bytes(), [released.to_bytes(), vec![10, 1]].concat());
-    assert_eq!(postcard::from_bytes(&said.to_bytes()[3..]).ok(), released.testimony);
-    for it in [released, said] {
-        assert_eq!(Introduction::from_bytes(&it.to_bytes()), Some(it));
-    }
+    let said =
+        Introduction { testimony: Some(testimony), timing: timing(), ..Introduction::default() };
+    let bytes = [&[0, 0, 0, 2, 1, 3, 1, 4, 0, 0, 1, 3, 6][..], &[10, 1], &[0; 10]];
+    assert_eq!(said.to_bytes(), bytes.concat());
 }
 
 #[test]
@@ -382,10 +377,10 @@ fn the_evidence_keeps_its_form_and_counts_only_for_the_run_in_the_history() {
     assert_eq!(later.marks[&PEER].kept.vote, None);
 
     let PeerHistory { committed, marks, .. } = whole;
-    let evidence = Some(Evidence { kept, committed, marks, ..Evidence::default() });
+    let evidence = Evidence { kept, committed, marks, ..Evidence::default() };
     let said = Introduction {
         testimony: Some(Testimony { evidence, ..Testimony::default() }),
-        timing: Some(Timing::new(&Params::new(Duration(10), Duration(1)))),
+        timing: timing(),
         ..Introduction::default()
     };
     let kept = [5, 1, 3, 10, 4, 9];

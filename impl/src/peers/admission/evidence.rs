@@ -12,7 +12,7 @@ use crate::runtime::safeguards::Safeguard;
 pub(crate) struct Kept {
     pub(crate) term: Term,
     pub(crate) vote: Option<NodeId>,
-    /// The log reaches this index. It may lie beyond `entry`, because release 4 names no entries.
+    /// The log reaches this index. It may lie beyond `entry`, because a stored history may name no entry.
     pub(crate) length: Index,
     pub(crate) entry: EntryId,
 }
@@ -68,8 +68,7 @@ pub(super) struct RunStart {
     pub(super) number: u64,
     pub(super) term: Term,
     pub(super) length: Index,
-    /// `None` for a node of release 4.
-    pub(super) detail: Option<StartDetail>,
+    pub(super) detail: StartDetail,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
@@ -85,12 +84,12 @@ impl RunStart {
         let Watermark { term, index } = Watermark::at_start(node);
         let mut log = LogOutline::default();
         log.extend(node.log(), index);
-        let detail = Some(StartDetail { vote: node.voted_for(), log, is_readmitted: false });
+        let detail = StartDetail { vote: node.voted_for(), log, is_readmitted: false };
         RunStart { number, term, length: index, detail }
     }
 
     pub(super) fn is_readmitted(&self) -> bool {
-        self.detail.as_ref().is_some_and(|it| it.is_readmitted)
+        self.detail.is_readmitted
     }
 
     /// Whether the disk had lost a part of what an earlier run kept.
@@ -102,14 +101,12 @@ impl RunStart {
     }
 
     fn lacks_vote(&self, kept: Kept) -> bool {
-        let Some(detail) = &self.detail else { return false };
         let had_voted = self.term == kept.term && kept.vote.is_some();
-        had_voted && detail.vote != kept.vote && Safeguard::ComparesVotes.is_on()
+        had_voted && self.detail.vote != kept.vote && Safeguard::ComparesVotes.is_on()
     }
 
     fn lacks_entry(&self, kept: Kept) -> bool {
-        let Some(detail) = &self.detail else { return false };
-        detail.log.contradicts(kept.entry) && Safeguard::ComparesEntries.is_on()
+        self.detail.log.contradicts(kept.entry) && Safeguard::ComparesEntries.is_on()
     }
 }
 

@@ -32,12 +32,12 @@ impl Admission {
             is_old_copy: self.history.is_old_copy,
             old_copies: self.old_runs.clone(),
             met: met.collect(),
-            evidence: detail.map(|at_start| Evidence {
-                at_start,
+            evidence: Evidence {
+                at_start: detail,
                 kept: self.reported,
                 committed: self.history.committed.clone(),
                 marks: marks.collect(),
-            }),
+            },
         })
     }
 
@@ -94,9 +94,9 @@ impl Admission {
         said: &Testimony,
         notices: &mut Vec<Notice>,
     ) -> Speaker {
-        let NodeRun { number, at_start, kept } = said.run;
-        let evidence = said.evidence.as_ref();
-        let detail = evidence.map(|it| it.at_start.clone());
+        let NodeRun { number, at_start, .. } = said.run;
+        let evidence = &said.evidence;
+        let detail = evidence.at_start.clone();
         let start = RunStart { number, term: at_start.term, length: at_start.index, detail };
 
         let directory = directory.get();
@@ -121,10 +121,10 @@ impl Admission {
             mark.earlier_run = mark.run;
             mark.run = number;
         }
-        mark.kept = mark.kept.raised_to(evidence.map_or(kept.into(), |it| it.kept));
+        mark.kept = mark.kept.raised_to(evidence.kept);
         self.old_runs.entry(peer).and_modify(|old| old.has_original = true);
 
-        let mut committed = evidence.into_iter().flat_map(|it| &it.committed.0);
+        let mut committed = evidence.committed.0.iter();
         let has_diverged = committed.any(|id| self.history.committed.contradicts(*id));
         if has_diverged && Safeguard::ComparesCommits.is_on() {
             Speaker::Diverged
@@ -140,7 +140,7 @@ impl Admission {
         let verdict = said.old_copies.get(&self.me).filter(|old| old.number == start.number);
         self.has_original |= verdict.is_some_and(|old| old.has_original);
 
-        let mark = said.evidence.as_ref().and_then(|it| it.marks.get(&self.me));
+        let mark = said.evidence.marks.get(&self.me);
         let mark = mark.filter(|it| DirectoryId::new(it.directory) == self.directory);
         let is_proved =
             mark.is_some_and(|it| proves_old(it, start)) && Safeguard::JudgesItself.is_on();
@@ -156,7 +156,7 @@ impl Admission {
     pub(super) fn readmit(&mut self) {
         self.history.is_old_copy = false;
         self.has_original = false;
-        if let Some(RunStart { detail: Some(detail), .. }) = &mut self.start {
+        if let Some(RunStart { detail, .. }) = &mut self.start {
             detail.is_readmitted = true;
         }
     }

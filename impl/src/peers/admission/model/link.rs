@@ -140,7 +140,8 @@ impl Link<'_> {
             [self.can_know(self.to, self.from), self.can_know(self.from, self.to)];
         let is_witnessed = self.is_witnessed();
         let Link { from, to, .. } = self;
-        let (peer, said) = (from.id(), from.introduction());
+        let peer = from.id();
+        let said = from.introduction();
         to.admit(AdmissionEvent::Connected { peer });
         let ruling = to.admit(AdmissionEvent::Introduced { peer, said: &said, is_named: true });
         let is_accused = to.admission.is_old_copy(peer);
