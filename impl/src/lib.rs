@@ -177,7 +177,7 @@
 //!
 //! | Comparison of the replicas | Meaning |
 //! |---|---|
-//! | `quorate_compares` | 1 if the node [compares its state](Handle::comparison) with those of the other members |
+//! | `quorate_compares` | 1 if the node [compares its state](Handle::comparison) with the other members' states |
 //! | `quorate_compared_index` | Latest entry at which it did |
 //! | `quorate_state_differs` | 1 while the node refuses reads and writes, because [its state differs](Handle::state_differs) |
 //! | `quorate_differing_members` | Members whose states differ |

@@ -62,11 +62,13 @@ pub(crate) fn check(data: &Path) -> Result<(), WrongSetting> {
 
     let inner = data.join("node");
     let has_inner_node = holds_node(&inner);
-    let (remedy, inner, outer) = (remedy(&outer), inner.display(), outer.display());
+    let remedy = remedy(&outer);
+    let inner = inner.display();
+    let outer = outer.display();
 
     Err(WrongSetting(if has_inner_node {
         format!(
-            "--data is {mistake}: {outer} has the files of a node, and {inner} has those of a second one. \
+            "--data is {mistake}: {outer} has the files of a node, and {inner} has the files of a second one. \
              Keep both folders. First move {inner} into a new folder outside {outer}. To serve the second \
              node, give that new folder as --data. Or serve the first node: {remedy}. The manual's page \
              on recovery says how to merge their keys"

@@ -69,7 +69,7 @@ impl ComparisonWatch {
 }
 
 impl Handle {
-    /// Whether this node's state was found to differ from that of other members. The node then refuses reads and
+    /// Whether this node's state was found to differ from the other members' states. The node then refuses reads and
     /// writes, and hands out no snapshot. It still votes and stores the log. `docs/operate/differing-replicas.md` says
     /// what to do.
     #[must_use]
@@ -77,7 +77,7 @@ impl Handle {
         self.comparison.standing.differs()
     }
 
-    /// How far this node's state was compared with those of the other members, and which members differ.
+    /// How far this node's state was compared with the other members' states, and which members differ.
     #[must_use]
     pub fn comparison(&self) -> ComparisonStatus {
         let standing = self.comparison.standing.now();
@@ -248,7 +248,7 @@ impl ObstacleNotice {
 
         if !self.has_warned && self.since.get_or_insert_with(Instant::now).elapsed() >= WARN_AFTER {
             self.has_warned = true;
-            warn!(%reason, "the node does not compare its state with those of the other members");
+            warn!(%reason, "the node does not compare its state with the other members' states");
         }
     }
 }

@@ -51,7 +51,7 @@ impl Handle {
         let file = file.into();
         match self.read(level).await {
             Err(ReadError::StateDiffers) if level == ReadLevel::Stale => {
-                tracing::warn!(node = %self.id, "exports a state that differs from that of other members");
+                tracing::warn!(node = %self.id, "exports a state that differs from the other members' states");
             }
             read => drop(read?),
         }

@@ -81,9 +81,9 @@ pub enum ReplicaError {
         "the node has stopped, or is no member any more. Nothing was changed: ask another node"
     )]
     Stopped,
-    /// Nothing happened. This node's [value differs](Handle::state_differs) from that of other members.
+    /// Nothing happened. This node's [value differs](Handle::state_differs) from the other members' values.
     #[error(
-        "this node's value differs from that of other members. Nothing was changed: ask another node, and \
+        "this node's value differs from the other members' values. Nothing was changed: ask another node, and \
          see this node's log"
     )]
     StateDiffers,

@@ -11,7 +11,7 @@ use crate::driver::control::Control;
 use crate::driver::snapshots::Lack;
 use crate::driver::upkeep::UpkeepEvent;
 
-/// The answer of a member that sends a snapshot. An earlier release answers otherwise.
+/// The answer of a member that sends a snapshot.
 const COMING: [u8; 1] = *b"y";
 
 /// The node warns after this many rounds without a helper.

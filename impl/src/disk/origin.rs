@@ -21,7 +21,7 @@ pub(crate) enum Origin {
     Empty,
     /// The node joins with a machine that may hold data, so it must begin with a peer's snapshot.
     Joined { saves_data: bool },
-    /// The founder's own state, which that of another founder may replace. `snapshot` is [`name_of`] its bytes.
+    /// The founder's own state, which another founder's state may replace. `snapshot` is [`name_of`] its bytes.
     Own { digest: u64, snapshot: u64 },
     /// `Builder::found_from_machine`.
     Machine,

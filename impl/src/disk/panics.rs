@@ -20,7 +20,8 @@ pub(super) const PLANTED: Index = Index(0xDEAD);
 async fn storage() -> (tempfile::TempDir, DiskStorage) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let options = DiskOptions::new(7, NodeId(1), Configuration::of([NodeId(1)]));
-    let (path, builder) = (folder.path().join("node"), Builder::new(NodeId(1)));
+    let path = folder.path().join("node");
+    let builder = Builder::new(NodeId(1));
     builder.create_directory(&path, options.clone(), NoState).await.expect("the directory is new");
     let storage = DiskStorage::open(path, options).expect("the directory is closed");
     (folder, storage)

@@ -115,7 +115,7 @@ impl ApplyQueue {
         self.durable.is_some()
     }
 
-    /// Whether the machine's state differs from that of other members, so that no peer may get its snapshots.
+    /// Whether the machine's state differs from the other members' states, so that no peer may get its snapshots.
     pub(crate) fn state_differs(&self) -> bool {
         self.standing.differs()
     }

@@ -3,7 +3,7 @@
 //! ```text
 //! QCHECKP1  term  index  sessions  [QOWNER 1  cluster  node  directory  stage]  xxh3
 //! ```
-//! Release 3 writes no owner, and ignores one. So a node can go back to that release during an upgrade.
+//! A checkpoint of release 3 has no owner.
 
 use std::io;
 

@@ -42,7 +42,7 @@ use crate::storage::state::{STUB, StateBytes};
 ///   goes, because the node repeats an interrupted restore.
 ///
 /// If a founder's store has data and no checkpoint, the new cluster begins with that data. If the founders'
-/// snapshots differ, it begins with that of the majority: see `docs/embed/backups.md`. Each other founder first
+/// snapshots differ, it begins with the majority's snapshot: see `docs/embed/backups.md`. Each other founder first
 /// saves its own data as `replaced.export` in its directory, and logs a warning.
 pub trait DurableState {
     /// The checkpoint of the last commit, or `None` if there was none. The node calls this only at its
@@ -117,7 +117,7 @@ impl<M: StateMachine> Sessions<M> {
             typed.check_unused()?;
         }
 
-        // This restore must not count as that of a borrowed state.
+        // This restore must not count as the restore of a borrowed state.
         let is_awaited = self.awaited_replacement().is_some();
         if let Some(own) = real_snapshot
             && self.replaced.as_ref().is_some_and(|it| it.has_own_snapshot())

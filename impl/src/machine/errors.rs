@@ -107,9 +107,9 @@ pub enum ProposeError {
          version of Quorate on all nodes"
     )]
     Unreadable,
-    /// Nothing happened. This node's [state differs](crate::Handle::state_differs) from that of other members.
+    /// Nothing happened. This node's [state differs](crate::Handle::state_differs) from the other members' states.
     #[error(
-        "this node's state differs from that of other members. The command was not applied: ask another \
+        "this node's state differs from the other members' states. The command was not applied: ask another \
          node, and see this node's log"
     )]
     StateDiffers,

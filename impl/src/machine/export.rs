@@ -128,6 +128,15 @@ impl ExportReader {
     }
 }
 
+/// Restores an intact export into the machine. Returns its last entry.
+pub(crate) fn load(path: &Path, machine: &mut impl StateMachine) -> io::Result<EntryId> {
+    ExportReader::open(path)?.copy(&mut io::sink())?;
+
+    let ExportReader { head, file, length } = ExportReader::open(path)?;
+    machine.restore(&mut file.take(length))?;
+    Ok(head.last)
+}
+
 pub(super) fn digest_of(hash: Hash) -> u64 {
     u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has more than eight bytes"))
 }

@@ -66,7 +66,7 @@ impl Builder {
     /// again. Then open the directory with [`DiskStorage::open`], as at every later start.
     ///
     /// **Call this once for each node id, from a command of its own, and never because a directory is empty.** An
-    /// empty directory may be that of a node whose disk was lost, and which has forgotten its votes.
+    /// empty directory may belong to a node whose disk was lost, and which has forgotten its votes.
     ///
     /// # Errors
     /// The directory exists already, it cannot be written, or the machine cannot write its snapshot.

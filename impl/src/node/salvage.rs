@@ -2,6 +2,7 @@
 //! lost for good.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
 
 use quorate_spec::{EntryId, Index, NodeId};
@@ -13,6 +14,7 @@ use crate::disk::remains::Remains;
 use crate::disk::{DirectoryId, DiskStorage, OpenError};
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::{StoreOwner, StoreStage};
+use crate::machine::export;
 use crate::machine::sessions::Sessions;
 use crate::node::StartError;
 use crate::node::open::on_a_thread;
@@ -100,6 +102,27 @@ impl Salvage {
     /// [`SalvageError`] says why no part of the directory is usable.
     pub async fn read_intact<M: StateMachine>(self, machine: M) -> Result<Salvaged, SalvageError> {
         self.apply(machine, true).await
+    }
+
+    /// Restores an [export](crate::Handle::export) into a new state machine in memory, so that you can look at its
+    /// data without a cluster. Returns the export's last entry.
+    ///
+    /// # Errors
+    /// The file is no intact export, or the machine cannot restore it. A [durable](crate::DurableState) machine is
+    /// refused, because the export would replace its store's data.
+    pub async fn read_export(
+        file: impl Into<PathBuf>,
+        mut machine: impl StateMachine,
+    ) -> io::Result<EntryId> {
+        let file = file.into();
+        on_a_thread(move || {
+            if machine.durable_state().is_some() {
+                let why = "the export would replace the store's data: found a new cluster from it instead";
+                return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+            }
+            export::load(&file, &mut machine)
+        })
+        .await
     }
 
     async fn apply<M: StateMachine>(

@@ -11,7 +11,9 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
-use tokio_rustls::rustls::{ClientConfig, ServerConfig};
+use tokio_rustls::rustls::{
+    ClientConfig, ConfigBuilder, ConfigSide, ServerConfig, WantsVerifier, WantsVersions,
+};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use webpki::{EndEntityCert, KeyUsage};
 
@@ -49,8 +51,8 @@ impl Credentials {
         key: PrivateKeyDer<'static>,
     ) -> Result<Self, TlsError> {
         let mut credentials = Credentials {
-            connector: connector(&trust, chain.clone(), key.clone_key())?,
-            acceptor: acceptor(&trust, chain.clone(), key.clone_key())?,
+            connector: connector(&trust, &chain, &key)?,
+            acceptor: acceptor(&trust, &chain, &key)?,
             trust,
             validity: None,
             chain,
@@ -102,21 +104,17 @@ impl Credentials {
 
 fn acceptor(
     trust: &Arc<Trust>,
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
+    chain: &[CertificateDer<'static>],
+    key: &PrivateKeyDer<'static>,
 ) -> Result<TlsAcceptor, TlsError> {
-    let provider = Arc::new(provider());
-    let usual = WebPkiClientVerifier::builder_with_provider(
-        Arc::clone(&trust.roots),
-        Arc::clone(&provider),
-    );
-    let usual = usual.build().map_err(mismatch)?;
+    let usual =
+        WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.roots), provider().into());
+    let verifier =
+        RevokingVerifier { usual: usual.build().map_err(mismatch)?, trust: Arc::clone(trust) };
 
-    let mut server = ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&TLS13])
-        .map_err(mismatch)?
-        .with_client_cert_verifier(Arc::new(RevokingVerifier { usual, trust: Arc::clone(trust) }))
-        .with_single_cert(chain, key)
+    let mut server = only_tls_13(ServerConfig::builder_with_provider)?
+        .with_client_cert_verifier(Arc::new(verifier))
+        .with_single_cert(chain.to_vec(), key.clone_key())
         .map_err(mismatch)?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
@@ -125,26 +123,30 @@ fn acceptor(
 
 fn connector(
     trust: &Arc<Trust>,
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
+    chain: &[CertificateDer<'static>],
+    key: &PrivateKeyDer<'static>,
 ) -> Result<TlsConnector, TlsError> {
-    let provider = Arc::new(provider());
-    let usual = WebPkiServerVerifier::builder_with_provider(
-        Arc::clone(&trust.roots),
-        Arc::clone(&provider),
-    );
+    let usual =
+        WebPkiServerVerifier::builder_with_provider(Arc::clone(&trust.roots), provider().into());
     let usual: Arc<dyn ServerCertVerifier> = usual.build().map_err(mismatch)?;
-    let verifier = RevokingVerifier { usual, trust: Arc::clone(trust) };
 
-    let mut client = ClientConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&TLS13])
-        .map_err(mismatch)?
+    let mut client = only_tls_13(ClientConfig::builder_with_provider)?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_client_auth_cert(chain, key)
+        .with_custom_certificate_verifier(Arc::new(RevokingVerifier {
+            usual,
+            trust: Arc::clone(trust),
+        }))
+        .with_client_auth_cert(chain.to_vec(), key.clone_key())
         .map_err(mismatch)?;
     client.resumption = Resumption::disabled();
     Ok(Arc::new(client).into())
+}
+
+/// Begins the configuration of either side.
+fn only_tls_13<S: ConfigSide>(
+    begin: fn(Arc<CryptoProvider>) -> ConfigBuilder<S, WantsVersions>,
+) -> Result<ConfigBuilder<S, WantsVerifier>, TlsError> {
+    begin(provider().into()).with_protocol_versions(&[&TLS13]).map_err(mismatch)
 }
 
 /// Says why peers refuse the certificate, and what to do.

@@ -21,7 +21,7 @@ pub struct ComparisonStatus {
     pub obstacle: Option<NotCompared>,
 }
 
-/// Why a node does not compare its state with those of the other members.
+/// Why a node does not compare its state with the other members' states.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum NotCompared {
@@ -47,7 +47,7 @@ impl ComparisonStatus {
         let gauges = [
             (
                 "compares",
-                "1 if the node compares its state with those of the other members",
+                "1 if the node compares its state with the other members' states",
                 u64::from(self.obstacle.is_none()),
             ),
             (
@@ -57,7 +57,7 @@ impl ComparisonStatus {
             ),
             (
                 "state_differs",
-                "1 while the node refuses reads and writes, because its state differs from that of other members",
+                "1 while the node refuses reads and writes, because its state differs from the other members' states",
                 u64::from(differs),
             ),
             ("differing_members", "Members whose states differ", self.differing.len() as u64),

@@ -101,7 +101,8 @@ async fn an_export_keeps_the_level_and_works_right_after_a_restart_without_a_quo
     let open = async |id| {
         old.try_open((id, builder(id).level(3)), Journal::default()).await.expect("it opens")
     };
-    let (one, two) = (open(1).await, open(2).await);
+    let one = open(1).await;
+    let two = open(2).await;
     propose(&one, "line").await;
     eventually("the level rises", || (one.handle().level() == 3).then_some(())).await;
     read(&one).await;
@@ -240,7 +241,8 @@ async fn an_older_state_never_replaces_an_export_and_a_newer_one_does() {
         place.try_open((id, builder(id)), Journal::default()).await.expect("the node opens")
     };
     let file = place.path("export");
-    let (one, two) = (open(1).await, open(2).await);
+    let one = open(1).await;
+    let two = open(2).await;
     let mut saved = Vec::new();
     for line in ["first", "second"] {
         propose(&one, line).await;
@@ -272,16 +274,18 @@ async fn an_older_state_never_replaces_an_export_and_a_newer_one_does() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_export_removes_dead_parts_and_neither_a_live_one_nor_another_file() {
-    let ((begun, begins), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+    let (begun, begins) = mpsc::channel();
+    let (release, released) = mpsc::channel::<()>();
     let slow: Writer = Box::new(move |out| {
         begun.send(()).expect("the test waits");
         released.recv().expect("the test goes on");
         out.write_all(b"slow")
     });
-    let ((_first, lagging), (_second, ahead)) =
-        (scripted(vec![slow]).await, scripted(vec![sound()]).await);
+    let (_first, lagging) = scripted(vec![slow]).await;
+    let (_second, ahead) = scripted(vec![sound()]).await;
     let backups = Place::new("backups", 0);
-    let (handle, file) = (lagging.handle().clone(), backups.path("export"));
+    let handle = lagging.handle().clone();
+    let file = backups.path("export");
     let live = tokio::spawn(async move { handle.export(ReadLevel::Stale, file).await });
     eventually("the export begins", || begins.try_recv().ok()).await;
 

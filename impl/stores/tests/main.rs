@@ -3,6 +3,7 @@
 mod durable;
 mod exports;
 mod first_state;
+mod manual_steps;
 mod own_transport;
 mod plain_states;
 mod restores;

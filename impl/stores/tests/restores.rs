@@ -33,7 +33,8 @@ async fn assert_refused(place: &Place, builder: Builder) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_that_began_otherwise_refuses_a_first_state_and_opens_without_it() {
     let old = Place::new("old", 1);
-    let (node, file) = (open(&old, builder(1)).await, old.path("export"));
+    let node = open(&old, builder(1)).await;
+    let file = old.path("export");
     write(&node).await;
     export(&node, &file).await;
     node.shutdown().await;
@@ -66,7 +67,8 @@ async fn a_durable_node_refuses_its_own_export_too() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_node_restarts_with_the_same_call_but_refuses_another_export() {
-    let (old, new) = (Place::new("old", 1), Place::new("new", 1));
+    let old = Place::new("old", 1);
+    let new = Place::new("new", 1);
     let [file, moved, later] = ["export", "moved", "later"].map(|name| old.path(name));
     let node = open(&old, builder(1)).await;
     write(&node).await;
@@ -93,7 +95,8 @@ async fn a_store_whose_data_an_export_replaces_is_saved_first() {
     let old = Place::new("old", 1);
     export(&TextStore::with("exported").open(&old, 1).await, &old.path("export")).await;
     for text in ["another database", ""] {
-        let (new, store) = (Place::new("new", 1), TextStore::with(text));
+        let new = Place::new("new", 1);
+        let store = TextStore::with(text);
         store.file().header = Header::Lazy;
         let restore = (1, builder(1).found_from_export(old.path("export")));
         read(&new.try_open(restore, store.reopened()).await.expect("the node opens")).await;
@@ -106,8 +109,8 @@ async fn a_store_whose_data_an_export_replaces_is_saved_first() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_export_replaces_an_empty_file_but_no_link_to_one() {
     let place = Place::new("shop", 1);
-    let (node, [file, link]) =
-        (open(&place, builder(1)).await, ["file", "link"].map(|it| place.path(it)));
+    let node = open(&place, builder(1)).await;
+    let [file, link] = ["file", "link"].map(|it| place.path(it));
     fs::write(&file, "").expect("there is room");
     std::os::unix::fs::symlink(&file, &link).expect("there is room");
     node.handle().export(ReadLevel::Stale, &link).await.expect_err("the link may be a device's");
@@ -123,7 +126,8 @@ fn assert_above(new: EntryId, old: EntryId) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_repeats_no_term_and_no_index() {
     let old = Place::new("old", 1);
-    let (node, file) = (open(&old, builder(1)).await, old.path("export"));
+    let node = open(&old, builder(1)).await;
+    let file = old.path("export");
     let mut last = write(&node).await;
     export(&node, &file).await;
     node.shutdown().await;
@@ -165,7 +169,8 @@ impl quorate::State for Count {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_typed_value_that_is_salvaged_again_and_again_repeats_no_index() {
-    let (mut machine, mut last) = (quorate::TypedMachine::<Count>::default(), EntryId::ZERO);
+    let mut machine = quorate::TypedMachine::<Count>::default();
+    let mut last = EntryId::ZERO;
     for _ in 0..2 {
         let place = Place::new("shop", 1);
         let node = place.try_open((1, builder(1).found_from_machine()), machine).await;

@@ -158,7 +158,8 @@ async fn start(folder: &std::path::Path, recent_bytes: usize, machine: Recorder)
 async fn a_restarted_node_applies_its_whole_log_in_order() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let path = folder.path().join("node");
-    let (node, mut proposed) = (start(&path, 0, Recorder::default()).await, Vec::new());
+    let node = start(&path, 0, Recorder::default()).await;
+    let mut proposed = Vec::new();
     eventually("the node leads", async || node.handle().view().leader).await;
     for first in (0..1000).step_by(100) {
         let mut together = JoinSet::new();

@@ -11,6 +11,7 @@ mod lab;
 mod leaders;
 mod lease_clock;
 mod leases;
+mod led;
 mod levels;
 #[path = "../common/members.rs"]
 mod members;

@@ -2,35 +2,12 @@
 
 use std::time::Duration;
 
-use quorate::clock::span;
 use quorate::testing::NoState;
-use quorate::{Cluster, Handle, MemberChange, MemberError};
-use quorate_spec::{Configuration, NodeId, Params, Target};
+use quorate::{Cluster, MemberChange, MemberError};
+use quorate_spec::{Configuration, NodeId, Target};
 
 use crate::lab::{eventually, soon};
-
-const ONE: NodeId = NodeId(1);
-const TWO: NodeId = NodeId(2);
-const THREE: NodeId = NodeId(3);
-const FOUR: NodeId = NodeId(4);
-
-/// A cluster that node 1 leads. Node 4 runs, and is no member.
-async fn led(voters: u64) -> Cluster<NoState> {
-    let params = Params::new(span(Duration::from_secs(1)), span(Duration::from_millis(100)));
-    let mut cluster = Cluster::new(voters, params, 5, |_| NoState);
-    cluster.add(FOUR);
-    cluster.start_all().expect("the parameters are valid");
-    eventually("node 1 leads", async || match node(&cluster, ONE).view().leader? {
-        ONE => node(&cluster, ONE).propose("first").await.ok(),
-        other => node(&cluster, other).transfer(ONE).await.ok().and(None),
-    })
-    .await;
-    cluster
-}
-
-fn node(cluster: &Cluster<NoState>, id: NodeId) -> &Handle {
-    cluster.handle(id).expect("the node runs")
-}
+use crate::led::{FOUR, ONE, THREE, TWO, led, node};
 
 fn remove(id: NodeId) -> MemberChange {
     MemberChange::new().remove(id)
@@ -174,7 +151,8 @@ async fn of_two_concurrent_additions_each_succeeds_once_its_node_votes() {
     cluster.add(THREE);
     cluster.start(THREE).expect("the parameters are valid");
     cluster.kill(FOUR).await;
-    let (one, two) = (node(&cluster, ONE).clone(), node(&cluster, TWO).clone());
+    let one = node(&cluster, ONE).clone();
+    let two = node(&cluster, TWO).clone();
     let first = tokio::spawn(async move { one.add_member(FOUR, "d:1").await });
     eventually("the first change waits", async || members(&cluster).await.target).await;
     node(&cluster, ONE).propose("meanwhile").await.expect("the cluster serves");

@@ -2,33 +2,12 @@
 
 use std::time::Duration;
 
-use quorate::clock::span;
 use quorate::testing::NoState;
-use quorate::{Cluster, Handle, ReadError, ReadLevel};
-use quorate_spec::{Index, NodeId, Params};
+use quorate::{Cluster, ReadError, ReadLevel};
+use quorate_spec::{Index, NodeId};
 
 use crate::lab::{eventually, soon};
-
-const ONE: NodeId = NodeId(1);
-const TWO: NodeId = NodeId(2);
-const THREE: NodeId = NodeId(3);
-
-/// Three nodes, of which node 1 leads.
-async fn led() -> Cluster<NoState> {
-    let params = Params::new(span(Duration::from_secs(1)), span(Duration::from_millis(100)));
-    let mut cluster = Cluster::new(3, params, 5, |_| NoState);
-    cluster.start_all().expect("the parameters are valid");
-    eventually("node 1 leads", async || match node(&cluster, ONE).view().leader? {
-        ONE => node(&cluster, ONE).propose("first").await.ok(),
-        other => node(&cluster, other).transfer(ONE).await.ok().and(None),
-    })
-    .await;
-    cluster
-}
-
-fn node(cluster: &Cluster<NoState>, id: NodeId) -> &Handle {
-    cluster.handle(id).expect("the node runs")
-}
+use crate::led::{ONE, THREE, TWO, led, node};
 
 async fn stale(cluster: &Cluster<NoState>, id: NodeId) -> Result<Index, ReadError> {
     soon("the read ends", node(cluster, id).read(ReadLevel::Stale)).await
@@ -51,7 +30,7 @@ async fn restart(cluster: &mut Cluster<NoState>, id: NodeId) {
 #[tokio::test(start_paused = true)]
 async fn after_a_restart_a_stale_read_waits_for_all_that_the_node_has_shown() {
     for id in [ONE, THREE] {
-        let mut cluster = led().await;
+        let mut cluster = led(3).await;
         let shown = show_a_write(&cluster, id).await;
         restart(&mut cluster, id).await;
         assert!(stale(&cluster, id).await.expect("a majority runs") >= shown);
@@ -60,7 +39,7 @@ async fn after_a_restart_a_stale_read_waits_for_all_that_the_node_has_shown() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_majority_a_restarted_node_refuses_stale_reads_until_one_returns() {
-    let mut cluster = led().await;
+    let mut cluster = led(3).await;
     let shown = show_a_write(&cluster, THREE).await;
     cluster.kill(ONE).await;
     cluster.kill(TWO).await;
@@ -76,7 +55,7 @@ async fn without_a_majority_a_restarted_node_refuses_stale_reads_until_one_retur
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_has_caught_up_once_serves_stale_reads_without_a_majority() {
-    let mut cluster = led().await;
+    let mut cluster = led(3).await;
     let shown = show_a_write(&cluster, THREE).await;
     restart(&mut cluster, THREE).await;
 
@@ -89,7 +68,7 @@ async fn a_node_that_has_caught_up_once_serves_stale_reads_without_a_majority() 
 
 #[tokio::test(start_paused = true)]
 async fn a_restarted_node_knows_of_shown_entries_that_its_disk_never_had() {
-    let mut cluster = led().await;
+    let mut cluster = led(3).await;
     show_a_write(&cluster, THREE).await;
     cluster.disk(THREE).stall();
     let shown = show_a_write(&cluster, THREE).await;
@@ -109,7 +88,7 @@ async fn a_restarted_node_knows_of_shown_entries_that_its_disk_never_had() {
 
 #[tokio::test(start_paused = true)]
 async fn the_wait_ends_although_the_end_of_the_log_is_overwritten_by_a_shorter_one() {
-    let mut cluster = led().await;
+    let mut cluster = led(3).await;
     let shown = show_a_write(&cluster, ONE).await;
     cluster.network().isolate(ONE);
     let mut writes = tokio::task::JoinSet::new();

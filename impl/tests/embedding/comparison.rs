@@ -196,7 +196,8 @@ async fn a_node_that_differs_stores_the_log_exports_its_copy_and_refuses_after_a
     assert_eq!(jobs_at(&cluster, first).write(Change::ClaimLowest).await?, [100, 101, 0]);
 
     let folder = tempfile::tempdir()?;
-    let (node, file) = (jobs_at(&cluster, odd), folder.path().join("export"));
+    let node = jobs_at(&cluster, odd);
+    let file = folder.path().join("export");
     let refused = node.handle().export(ReadLevel::ReadIndex, &file).await.expect_err("it differs");
     assert!(refused.to_string().contains("state differs"), "{refused}");
     node.handle().export(ReadLevel::Stale, &file).await?;
@@ -257,7 +258,8 @@ async fn one_copy_serves_if_apply_iterates_a_hash_map_whoever_leads() -> Outcome
 async fn a_node_that_differs_hands_out_no_snapshot() -> Outcome {
     let mut cluster = start_jobs().await;
     let first = leader(&cluster).await.id();
-    let (odd, behind) = (other_than(first), other_than(other_than(first)));
+    let odd = other_than(first);
+    let behind = other_than(other_than(first));
     jobs_at(&cluster, first).write(Change::DoubleAt(odd.0)).await?;
     differing_nodes(&cluster, 1).await;
 

@@ -7,7 +7,8 @@ use quorate::spec::Configuration;
 use quorate::testing::NoState;
 use quorate::transport::Wire;
 use quorate::{
-    Begin, Index, Limits, NodeId, ReadLevel, Replica, RunningNode, Site, State, TypedMachine,
+    Begin, ComparisonStatus, Index, Limits, NodeId, NotCompared, ReadLevel, Replica, RunningNode,
+    Site, State, TypedMachine,
 };
 use serde::{Deserialize, Serialize};
 
@@ -128,12 +129,14 @@ async fn a_joiner_with_another_default_gets_that_of_the_cluster() -> Outcome {
 
 #[tokio::test]
 async fn a_transport_without_letters_stores_the_first_state_too() -> Outcome {
-    let (network, ids) = (Network::new(1), [NodeId(1), NodeId(2)]);
+    let network = Network::new(1);
+    let ids = [NodeId(1), NodeId(2)];
     let disk = || MemoryDisk::new(Configuration::of(ids)).open();
     let wire = |id| Wire { letters: None, ..network.attach(id, 1_024) };
     let high = builder(1).start(disk(), wire(ids[0]), TypedMachine::<Queue<HIGH>>::default())?;
     let low = builder(2).start(disk(), wire(ids[1]), TypedMachine::<Queue<LOW>>::default())?;
-    let (high, low) = (replica::<Queue<HIGH>>(high.handle()), replica::<Queue<LOW>>(low.handle()));
+    let high = replica::<Queue<HIGH>>(high.handle());
+    let low = replica::<Queue<LOW>>(low.handle());
 
     // Only the leader can write.
     let write = async || {
@@ -202,6 +205,26 @@ async fn an_idle_leader_logs_the_first_state() {
 }
 
 #[tokio::test]
+async fn long_defaults_that_differ_accuse_no_idle_node() -> Outcome {
+    let hosts = Hosts::new();
+    let (one, first) = hosts.start::<Queue<HUGE>>(0);
+    let (two, _second) = hosts.start::<Queue<{ HUGE + 1 }>>(1);
+    let _third = hosts.start::<Queue<HUGE>>(2);
+    let both = || [&one, &two].map(|node| node.handle().comparison());
+
+    let has_no_digest = |it: &ComparisonStatus| it.obstacle == Some(NotCompared::DigestFailed);
+    eventually("both nodes skip a comparison", || both().iter().all(has_no_digest).then_some(()))
+        .await;
+    assert!(both().iter().all(|it| it.differing.is_empty()));
+
+    add_five(&first).await?;
+    eventually("both nodes compare", || both().iter().all(|it| it.compared.0 > 0).then_some(()))
+        .await;
+    assert!(both().iter().all(|it| it.differing.is_empty()));
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_new_node_refuses_a_default_that_cannot_be_stored() {
     #[derive(Clone, Serialize, Deserialize)]
     struct Unstorable(Option<()>);
@@ -216,7 +239,8 @@ async fn a_new_node_refuses_a_default_that_cannot_be_stored() {
         fn apply(&mut self, (): ()) {}
     }
 
-    let (disk, wire) = (lone_disk(), Network::new(1).attach(NodeId(1), 8));
+    let disk = lone_disk();
+    let wire = Network::new(1).attach(NodeId(1), 8);
     let refused = builder(1).start(disk.open(), wire, TypedMachine::<Unstorable>::default());
     let why = refused.expect_err("the default would change").to_string();
     assert!(why.contains("default value") && why.contains("Use an enum"), "{why}");

@@ -9,7 +9,7 @@ use quorate::memory::{MemoryDisk, Network};
 use quorate::spec::Configuration;
 use quorate::testing::{NoState, Simulation, check_upgrade, check_upgrade_with_stamps};
 use quorate::{
-    Builder, Cluster, Command, Index, NodeId, Replica, Response, RunningNode, StartError, State,
+    Builder, Cluster, Command, NodeId, Replica, Response, RunningNode, StartError, State,
     StateMachine, TypedMachine,
 };
 use serde::{Deserialize, Serialize};
@@ -35,8 +35,8 @@ impl<const MILLIS: u64> State for Lease<MILLIS> {
         self.now = self.now.max(ticks * MILLIS);
     }
 
-    fn apply_index(&mut self, index: Index) {
-        self.index = index.0;
+    fn apply_entry(&mut self, entry: quorate::EntryId) {
+        self.index = entry.index.0;
     }
 
     fn apply(&mut self, (): ()) -> Option<u64> {

@@ -52,7 +52,8 @@ fn no_error_quotes_a_malformed_key_in_any_file() {
 #[test]
 fn an_error_names_the_certificate_that_has_lost_a_line() {
     let authority = Authority::new();
-    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
+    let root = authority.root_pem();
+    let (chain, key) = authority.pem(1, 4000);
     let other = Authority::new().root_pem();
     let damaged = other.replace(other.lines().nth(3).expect("the certificate is longer"), "");
 
@@ -118,7 +119,8 @@ fn a_file_counts_however_its_lines_and_letters_were_saved() {
 #[test]
 fn a_block_behind_a_line_comment_does_not_count_and_hides_no_other() {
     let authority = Authority::new();
-    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
+    let root = authority.root_pem();
+    let (chain, key) = authority.pem(1, 4000);
     let other = Authority::new().root_pem();
     let (old_chain, old_key) = Authority::new().pem(1, 4000);
 
@@ -129,7 +131,8 @@ fn a_block_behind_a_line_comment_does_not_count_and_hides_no_other() {
         for disable in [&first_line as &dyn Fn(&str) -> String, &all_lines] {
             assert!(!is_trusted(&(other.clone() + &disable(&root)), &chain, &key), "{mark:?}");
             let roots = disable(&other) + &root;
-            let (chain, key) = (disable(&old_chain) + &chain, disable(&old_key) + &key);
+            let chain = disable(&old_chain) + &chain;
+            let key = disable(&old_key) + &key;
             assert!(is_trusted(&roots, &chain, &key), "{mark:?}");
         }
     }
@@ -138,7 +141,8 @@ fn a_block_behind_a_line_comment_does_not_count_and_hides_no_other() {
 #[test]
 fn any_other_mark_around_a_block_is_refused_with_its_line() {
     let authority = Authority::new();
-    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
+    let root = authority.root_pem();
+    let (chain, key) = authority.pem(1, 4000);
     let other = Authority::new().root_pem();
     let line = format!("line {} ", other.lines().count() + 1);
 
@@ -174,7 +178,8 @@ fn any_other_mark_around_a_block_is_refused_with_its_line() {
 #[test]
 fn a_second_key_and_a_block_of_an_unknown_kind_are_refused() {
     let authority = Authority::new();
-    let (root, (chain, key)) = (authority.root_pem(), authority.pem(1, 4000));
+    let root = authority.root_pem();
+    let (chain, key) = authority.pem(1, 4000);
 
     let two_keys = read(&root, &chain, &(key.clone() + &authority.pem(1, 4000).1));
     assert!(two_keys.is_err_and(|error| error.to_string().contains("several private keys")));

@@ -28,7 +28,8 @@ fn operator_pem(authority: &Authority, serial: u64) -> (String, String) {
 async fn star(files: [Tls; 3]) -> [End; 3] {
     let [one, two, three] = files.map(Security::Tls);
     let one = End::start(options(1, one)).await;
-    let (two, three) = (End::start(options(2, two)).await, End::start(options(3, three)).await);
+    let two = End::start(options(2, two)).await;
+    let three = End::start(options(3, three)).await;
     for other in [&two, &three] {
         one.learn(other);
         other.learn(&one);
@@ -60,8 +61,10 @@ async fn a_revoked_node_is_refused_in_both_directions_and_learns_why() {
 
 #[tokio::test]
 async fn every_list_counts_whatever_its_date_and_place_but_only_for_its_own_authority() {
-    let (authority, namesake) = (Authority::new(), Authority::new());
-    let (root, list) = (authority.root_pem(), authority.list(&[7, OPERATOR], NEVER));
+    let authority = Authority::new();
+    let namesake = Authority::new();
+    let root = authority.root_pem();
+    let list = authority.list(&[7, OPERATOR], NEVER);
     let operator = tls(&root, operator_pem(&authority, OPERATOR));
 
     for (case, rest, is_admitted) in [
@@ -134,7 +137,8 @@ async fn a_node_does_not_start_with_a_revoked_certificate() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reload_closes_only_the_links_that_it_distrusts_even_if_the_own_key_is_unusable() {
-    let (kept, other) = (Authority::new(), Authority::new());
+    let kept = Authority::new();
+    let other = Authority::new();
     let both = kept.root_pem() + &other.root_pem();
 
     for (authority, cause) in [
@@ -176,7 +180,8 @@ async fn a_reload_ends_a_snapshot_transfer_at_either_side() {
         let start = |id, tls: &Tls| {
             End::start(TcpOptions { limits, ..options(id, Security::Tls(tls.clone())) })
         };
-        let (one, two) = (start(1, &files[0]).await, start(2, &files[1]).await);
+        let one = start(1, &files[0]).await;
+        let two = start(2, &files[1]).await;
         one.learn(&two);
         two.learn(&one);
 
@@ -197,7 +202,8 @@ async fn connect(
 ) -> (impl AsyncRead + Unpin + use<>, impl AsyncWrite + Unpin + use<>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
     let out = TcpStream::connect(listener.local_addr().expect("it is bound")).await;
-    let ((incoming, _), cluster) = (listener.accept().await.expect("a client waits"), cluster());
+    let (incoming, _) = listener.accept().await.expect("a client waits");
+    let cluster = cluster();
     let (accepted, connected) = tokio::join!(
         node.accept_operator(incoming, &cluster),
         operator.connect_operator(out.expect("it listens"), &cluster, ONE)

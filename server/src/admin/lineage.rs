@@ -1,8 +1,8 @@
 //! Says from which cluster a backup comes, and which backups a cluster has descended from. With that,
 //! `quorate backup` tells last night's file from one that holds the only copy of other data.
 //!
-//! A cluster's name and ids prove nothing, because an empty cluster may have those of a lost one. The ids of its
-//! directories are random, and each node remembers those of all nodes that it has met.
+//! A cluster's name and ids prove nothing, because an empty cluster may reuse a lost cluster's name and ids. The ids of its
+//! directories are random, and each node remembers the directory of every node that it has met.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -76,7 +76,7 @@ pub(crate) struct NodeReport {
     pub(crate) diverged_leader: Option<u64>,
     /// Whether the node has lost its snapshot, and waits for a peer to send one.
     pub(crate) has_lost_snapshot: bool,
-    /// Whether the node refuses its clients, because its keys differ from those of other members.
+    /// Whether the node refuses its clients, because its keys differ from the other members' keys.
     pub(crate) state_differs: bool,
     /// The latest entry at which the node's keys were compared with another member's.
     pub(crate) compared: u64,

@@ -11,6 +11,7 @@ use axum::body::Body;
 use clap::Args;
 use http_body_util::BodyExt;
 use hyper::Method;
+use quorate::Salvage;
 use serde::Serialize;
 use tokio::time::timeout;
 
@@ -21,7 +22,7 @@ use crate::admin::lineage::Lineage;
 use crate::admin::report::{MemberReport, Restored};
 use crate::admin::stream::{self, STALL};
 use crate::files::{blame_temporary_folder, is_dash_on_terminal, is_standard_output, temporary};
-use crate::store::count;
+use crate::store::{Store, count};
 use crate::{CommandError, advice, logging, secrets};
 
 /// Saves all keys to a file, while the cluster works
@@ -31,7 +32,7 @@ pub(crate) struct Backup {
     pub(crate) file: PathBuf,
     #[command(flatten)]
     existing: ExistingFile,
-    /// Saves the keys of a node that refuses its clients, because its keys differ from those of other members
+    /// Saves the keys of a node that refuses its clients, because its keys differ from the other members' keys
     #[arg(long)]
     differing: bool,
     #[command(flatten)]
@@ -41,7 +42,7 @@ pub(crate) struct Backup {
 /// Loads a backup into a cluster without keys
 #[derive(Args, Debug)]
 pub(crate) struct Restore {
-    /// The backup. `-` is the standard input, which must not be a terminal
+    /// The backup, or a node's `differing-INDEX.export`. `-` is the standard input, which must not be a terminal
     file: PathBuf,
     /// Replaces keys that the cluster has, even if their values are newer. Its other keys stay
     #[arg(long)]
@@ -97,7 +98,11 @@ impl Restore {
         let Restore { file, overwrite, target } = self;
         let mut backup =
             open(&file).map_err(|error| secrets::unreadable("backup", &file, &error))?;
-        check(&mut backup).map_err(|error| format!("{}: {error}", secrets::shown(&file)))?;
+        let checked = match check(&mut backup) {
+            Err(_) if file.extension().is_some_and(|it| it == "export") => convert(&file).await,
+            checked => checked.map(|_| backup),
+        };
+        let mut backup = checked.map_err(|error| format!("{}: {error}", secrets::shown(&file)))?;
 
         let client = AdminClient::new(&target)?;
         let moved = Arc::clone(&client.moved);
@@ -114,6 +119,17 @@ impl Restore {
             client.supervise("Restoring", restore).await.map_err(advice::for_restore)?;
         show(&target, &restored, || format!("Restored {}.", count(restored.keys)))
     }
+}
+
+/// Turns the export in which a node has saved its differing keys into a backup.
+async fn convert(export: &Path) -> io::Result<File> {
+    let store = Store::default();
+    Salvage::read_export(export, store.clone()).await?;
+
+    let mut backup = temporary()?;
+    store.now().write_backup(&mut backup).map_err(blame_temporary_folder)?;
+    check(&mut backup)?;
+    Ok(backup)
 }
 
 /// A restore reads its backup twice, so the standard input needs a copy.

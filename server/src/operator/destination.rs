@@ -80,7 +80,7 @@ impl<'a> BackupDraft<'a> {
     }
 
     /// Gives the backup its name, and returns its length. Reads it first, so that damage is noticed today.
-    /// `lineages` are those of the cluster's members.
+    /// `lineages` come from the cluster's members.
     pub(super) fn finish(mut self, lineages: &[Lineage]) -> Result<u64, CommandError> {
         let path = self.path;
         let length = check(&mut self.draft.file).map_err(|error| unwritable(path, &error))?;
@@ -142,7 +142,8 @@ pub(super) fn check(file: &mut File) -> io::Result<u64> {
 }
 
 fn may_replace(old: &File, new: &File, lineages: &[Lineage]) -> Result<(), KeptFile> {
-    let (old_origin, new_origin) = (origin_of(old)?, origin_of(new)?);
+    let old_origin = origin_of(old)?;
+    let new_origin = origin_of(new)?;
     if let (Some(old), Some(new)) = (&old_origin, &new_origin)
         && old.is_same_cluster(new)
     {

@@ -192,7 +192,8 @@ fn a_node_that_skips_entries_closes_its_subscribers() {
 
 #[test]
 fn unread_messages_have_a_limit_that_closes_only_the_subscriber_that_is_behind() {
-    let ((mut store, stalled), quick) = (subscribed(""), Inbox::new(2, Arc::new(|_| true)));
+    let (mut store, stalled) = subscribed("");
+    let quick = Inbox::new(2, Arc::new(|_| true));
     assert!(store.subscribers().add(TopicKind::Pattern, &[b"n*"[..].into()], &quick));
     let text = "x".repeat(10_000);
     for sent in 0..200 {

@@ -41,7 +41,8 @@ fn store_with(text: &str) -> Store {
 /// Applies the batch at the client's node and at another one, which must agree. Returns the client's node, and
 /// its replies without the zeros of long values. The client has `room` for so many bytes.
 fn at_two_nodes(level: u32, setup: &str, batch: &[u8], room: usize) -> (Store, String) {
-    let (mut own, mut other) = (store_with(setup), store_with(setup));
+    let mut own = store_with(setup);
+    let mut other = store_with(setup);
     let clients = own.clone();
     let mut ticket = clients.waiting().enter(vec![Arc::new(move |length| length <= room)]);
 
@@ -152,7 +153,8 @@ fn a_string_with_pages_is_a_string_to_every_command_and_to_a_snapshot() {
          -ERR value is not a valid float :0 +OK :6 :1 :70000"
     );
 
-    let (saved, mut restored) = (snapshot_of(&store), Store::default());
+    let saved = snapshot_of(&store);
+    let mut restored = Store::default();
     restored.restore(&mut &saved[..]).expect("the snapshot opens");
     assert!(snapshot_of(&restored) == saved);
     assert_eq!(run(&mut restored, 4, 3, "GETRANGE b -3 -1"), "$3 012");

@@ -238,7 +238,8 @@ fn replicas_and_restored_snapshots_agree_under_random_commands_and_scripts() {
                 restored.restore(&mut &before[..]).expect("the snapshot opens");
                 assert!(snapshot_of(&restored) == before, "a restored snapshot is another one");
                 let (data, time) = (restored.now(), restored.time() + 1 + client.random(20));
-                let (level, is_late) = (2 + client.random(3) as u32, client.random(4) == 0);
+                let level = 2 + client.random(3) as u32;
+                let is_late = client.random(4) == 0;
                 let terms = AttemptTerms { time: time - client.random(2), level, is_late };
                 let (_, calls) =
                     attempt_on(&mut Data::clone(&data), terms, &draw(&mut client, &SCRIPTS));

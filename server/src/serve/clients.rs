@@ -149,7 +149,8 @@ async fn serve(stream: TcpStream, client: NewClient) -> io::Result<()> {
 
     let account = client.proposals.budget.open(client.id);
     let socket = ClientSocket::new(stream, Arc::clone(&account), Arc::clone(&client.is_admitted));
-    let (login, proposals) = (Arc::clone(&client.login), Arc::clone(&client.proposals));
+    let login = Arc::clone(&client.login);
+    let proposals = Arc::clone(&client.proposals);
     let address = client.address;
 
     tokio::select! {

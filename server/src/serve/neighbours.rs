@@ -118,7 +118,8 @@ mod tests {
                 listener => listener?,
             };
             let client = TcpStream::connect(listener.local_addr()?)?;
-            let (near, far) = (client.local_addr()?, client.peer_addr()?);
+            let near = client.local_addr()?;
+            let far = client.peer_addr()?;
             assert_eq!(owner(far, near)?, None, "{address}");
 
             let _accepted = listener.accept()?;

@@ -62,7 +62,7 @@ const LOOK: Duration = Duration::from_millis(100);
 const REMOVED: &str = "this node was removed from the cluster. Connect to a member";
 pub(crate) const OLD_COPY: &str =
     "this node runs on an old copy of its directory, and cannot serve. Connect to another member";
-pub(super) const STATE_DIFFERS: &str = "this node's keys differ from those of other members, so it cannot serve. Connect to another member";
+pub(super) const STATE_DIFFERS: &str = "this node's keys differ from the other members' keys, so it cannot serve. Connect to another member";
 pub(crate) const LOST_SNAPSHOT: &str =
     "this node has lost its snapshot, and waits for another member to send one";
 

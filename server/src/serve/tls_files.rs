@@ -75,7 +75,8 @@ fn reload_authority(used: &Tls, file: &Path) -> Result<(), String> {
 }
 
 fn reload_certificate(used: &Tls, chain: &Path, key: &Path) -> Result<(), String> {
-    let (chain_pem, key_pem) = (read_secret("--certificate", chain)?, read_secret("--key", key)?);
+    let chain_pem = read_secret("--certificate", chain)?;
+    let key_pem = read_secret("--key", key)?;
     let reloaded = used.reload_certificate(&chain_pem, &key_pem);
     reloaded.map_err(|error| format!("{} and {}: {error}", chain.display(), key.display()))
 }

@@ -1,4 +1,4 @@
-//! Reads the `QUORATE_*` variables, and tells a misspelt one from those of other programs.
+//! Reads the `QUORATE_*` variables, and tells a misspelt one from other programs' variables.
 
 use clap::Command;
 
@@ -15,7 +15,7 @@ pub(super) fn variable(flag: &str) -> Option<FlagSetting> {
     is_ours.then(|| FlagSetting { source, values: vec![value] })
 }
 
-/// The names of the `QUORATE_*` variables that set nothing, apart from those of Kubernetes.
+/// The names of the `QUORATE_*` variables that set nothing, apart from the ones that Kubernetes sets.
 pub(crate) fn unknown_variables(definition: &Command) -> Vec<String> {
     let known: Vec<String> = settings(definition).into_iter().map(name_of).collect();
 

@@ -82,7 +82,7 @@ impl<'a> BatchRun<'a> {
         error
     }
 
-    /// The reply that replaces those of a transaction which has passed a limit. Before level 4, there is none.
+    /// The reply that replaces all replies of a transaction which has passed a limit. Before level 4, there is none.
     pub(crate) fn abort(&self) -> Option<Vec<u8>> {
         let error = self.passed_limit.filter(|_| self.level >= 4)?;
         Some(RespReplies::of_abort(error))

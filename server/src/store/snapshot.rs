@@ -45,7 +45,7 @@ struct SnapshotRest<'a> {
 }
 
 impl Data {
-    #[cfg(test)]
+    /// Writes a backup that names no origin.
     pub(crate) fn write_backup(&self, out: impl Write) -> io::Result<()> {
         self.write_backup_from(&[], out)
     }

@@ -170,9 +170,11 @@ mod tests {
             edits in prop::collection::vec((position(), position(), 1..=255_u8), 1..8),
             (one, other) in (position(), position()),
         ) {
-            let (mut string, mut model) = (PagedString::default(), Vec::new());
+            let mut string = PagedString::default();
+            let mut model = Vec::new();
             for (offset, length, first) in edits {
-                let (held, before) = (string.clone(), model.clone());
+                let held = string.clone();
+                let before = model.clone();
                 let bytes: Vec<u8> = (0..length).map(|at| first.wrapping_add((at % 251) as u8)).collect();
 
                 string.write(offset, &bytes);

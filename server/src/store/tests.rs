@@ -147,7 +147,9 @@ fn an_entry_of_level_0_with_a_huge_reply_applies_its_writes() {
 /// Otherwise a short entry could keep every node copying for hours.
 #[test]
 fn a_new_end_does_not_copy_a_long_value() {
-    let (mut store, big, key) = (Store::default(), "x".repeat(1 << 16), text("big"));
+    let mut store = Store::default();
+    let big = "x".repeat(1 << 16);
+    let key = text("big");
     at(&mut store, 1, vec![set("big", &big, Expiry::Never)]);
     let before = store.now();
     let changes =

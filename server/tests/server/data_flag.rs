@@ -20,7 +20,8 @@ fn with_data_in(name: &str, path: &str) -> Cluster {
 /// What the node says to this `--data`. It must create nothing.
 fn refusal(cluster: &mut Cluster, data: &str) -> String {
     let entries = |cluster: &Cluster| fs::read_dir(&cluster.folder).unwrap().count();
-    let (logged, before) = (cluster.log(1).len(), entries(cluster));
+    let logged = cluster.log(1).len();
+    let before = entries(cluster);
 
     cluster.set_argument(1, "--data", data);
     cluster.start(1);

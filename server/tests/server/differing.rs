@@ -1,4 +1,4 @@
-//! A node whose keys differ from those of the others stops serving, until an operator replaces it.
+//! A node whose keys differ from the other members' keys stops serving, until an operator replaces it.
 
 use std::io::{self, Read, Write};
 
@@ -71,6 +71,8 @@ fn restart_with(cluster: &mut Cluster, replacements: &'static [(&'static str, &'
 
     let before = cluster.metric(1, "quorate_compared_index");
     cluster.start(3);
+    // Without a write, the node may only join the comparison that the others began while it was down.
+    Client::new(cluster.port(1)).insist("SET restarted 1");
     eventually("the node compares", || {
         (cluster.metric(3, "quorate_compared_index") > before).then_some(())
     });
@@ -131,6 +133,38 @@ fn a_node_with_swapped_values_refuses_its_clients_until_it_is_replaced() {
     });
     assert_eq!(Client::new(cluster.port(4)).insist("GET payer"), "$5\r\nalice\r\n");
     assert_eq!(cluster.metric(4, "quorate_differing_members"), Some(0.0));
+}
+
+#[test]
+fn the_keys_that_a_snapshot_replaces_can_be_restored() {
+    let mut cluster = found();
+    restart_with(&mut cluster, SWAPPED);
+    wait_for_verdict(&cluster);
+    let mark = cluster.status(3)["compared"].as_u64();
+    eventually("it saves its verdict", || {
+        (cluster.status(3)["snapshot"].as_u64() >= mark).then_some(())
+    });
+    cluster.stop(3);
+
+    Client::new(cluster.port(1)).insist("SET later 1");
+    for id in [1, 2] {
+        Client::new(cluster.port(id)).insist("GET later");
+        let last = cluster.operate(id, &["snapshot"])["snapshot"].as_u64();
+        eventually("the log is cut", || {
+            (cluster.status(id)["snapshot"].as_u64() >= last).then_some(())
+        });
+    }
+    cluster.start(3);
+    let export = eventually("the node saves its keys", || {
+        let files = std::fs::read_dir(cluster.directory(3).join("node")).unwrap();
+        files
+            .map(|it| it.unwrap().path())
+            .find(|it| it.extension().is_some_and(|it| it == "export"))
+    });
+
+    let other = Cluster::found("restored", &[1]);
+    other.operate(1, &["restore", text(&export)]);
+    Client::new(other.port(1)).check(&[("GET payer", "$5\r\ncarol"), ("EXISTS later", ":0")]);
 }
 
 #[test]

@@ -91,7 +91,8 @@ fn any_node_of_a_busy_cluster_may_stop() {
         let asking =
             scope.spawn(|| [1, 2, 3].map(|id| cluster.operate(id, &["may-stop"])["id"].clone()));
         for id in [1, 2, 3] {
-            let (mut client, is_done) = (Client::new(cluster.port(id)), &is_done);
+            let mut client = Client::new(cluster.port(id));
+            let is_done = &is_done;
             scope.spawn(move || {
                 while !is_done.load(Relaxed) {
                     client.call("INCR busy");

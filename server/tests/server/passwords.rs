@@ -25,7 +25,8 @@ impl GuardedNode {
 
     fn plan(passwords: &str) -> GuardedNode {
         let mut cluster = Cluster::plan_founding("guarded", &[1]);
-        let (file, sentinel) = (cluster.folder.path().join("password"), free_port());
+        let file = cluster.folder.path().join("password");
+        let sentinel = free_port();
         fs::write(&file, passwords).unwrap();
         cluster.add_arguments(1, &["--password-file", text(&file)]);
         cluster.add_arguments(1, &["--sentinel", &format!("127.0.0.1:{sentinel}")]);
@@ -166,7 +167,8 @@ fn a_reload_closes_exactly_the_connections_of_a_removed_password() {
         seeker.check(&[(&format!("AUTH {password}"), "+OK")]);
         Vec::from_iter(all.into_iter().chain([greeted, seeker]))
     };
-    let (mut removed, mut kept) = (connections("old"), connections("new"));
+    let mut removed = connections("old");
+    let mut kept = connections("new");
 
     // Only a connection's last right password counts.
     let [mut renewed, mut reset, mut mistaken] = [0, 1, 2].map(|_| node.client("old"));

@@ -171,7 +171,8 @@ fn a_key_that_has_read_as_nil_stays_absent_although_a_slow_script_renews_it() {
 #[test]
 fn a_restore_over_live_keys_skips_a_key_that_has_expired_in_the_backup() {
     let cluster = Cluster::found("overwrite", &[1]);
-    let (mut client, file) = (Client::new(cluster.port(1)), cluster.folder.path().join("backup"));
+    let mut client = Client::new(cluster.port(1));
+    let file = cluster.folder.path().join("backup");
     client.insist("SET lasting old");
     eventually("the backup has the brief key", || {
         client.insist("SET brief old PX 1500");

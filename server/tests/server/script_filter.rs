@@ -180,7 +180,8 @@ fn a_process_that_is_killed_as_it_starts_has_a_confined_successor() {
         let mut number = 0;
         eventually("a kill comes before the filter", || {
             number += 1;
-            let (node, seen) = (cluster.process_id(1), numbers_in("/proc").into_iter().collect());
+            let node = cluster.process_id(1);
+            let seen = numbers_in("/proc").into_iter().collect();
             let killer = std::thread::spawn(move || kill_next_child(node, seen));
             let reply = client.eval_patiently(&format!("return {number}"), "0");
             let killed = killer.join().unwrap();

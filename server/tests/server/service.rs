@@ -113,7 +113,8 @@ fn a_start_that_no_restart_can_repair_exits_with_2() {
 #[test]
 fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     let mut cluster = Cluster::plan_founding("example", &[1]);
-    let (folder, monitor) = (text(cluster.folder.path()).to_owned(), free_port());
+    let folder = text(cluster.folder.path()).to_owned();
+    let monitor = free_port();
     let [own, key] = certify_until(&cluster, "node-1.example.quorate", 2100);
     for (name, source) in [("authority.pem", &own), ("node.pem", &own), ("node.key", &key)] {
         std::fs::copy(source, format!("{folder}/{name}")).expect("the folder is writable");

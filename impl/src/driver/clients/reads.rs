@@ -52,9 +52,9 @@ pub enum ReadError {
          node's directory"
     )]
     Restarted,
-    /// This node's [state differs](crate::Handle::state_differs) from that of other members.
+    /// This node's [state differs](crate::Handle::state_differs) from the other members' states.
     #[error(
-        "this node's state differs from that of other members: ask another node, and see this node's log"
+        "this node's state differs from the other members' states: ask another node, and see this node's log"
     )]
     StateDiffers,
     /// The node has stopped.
@@ -309,8 +309,9 @@ mod tests {
 
     #[test]
     fn concurrent_reads_share_a_token_and_later_reads_do_not() {
-        let (mut reads, (first, mut early), (second, mut late)) =
-            (ReadRounds::new(7), clients(3), clients(1));
+        let mut reads = ReadRounds::new(7);
+        let (first, mut early) = clients(3);
+        let (second, mut late) = clients(1);
         reads.queue(first.into_iter());
         let name = reads.ask().expect("three have come");
         reads.queue(second.into_iter());
@@ -338,7 +339,8 @@ mod tests {
 
     #[test]
     fn a_read_whose_client_has_gone_is_dropped() {
-        let (mut reads, (readers, clients)) = (ReadRounds::new(7), clients(2));
+        let mut reads = ReadRounds::new(7);
+        let (readers, clients) = clients(2);
         reads.queue(readers.into_iter());
         drop(clients);
         assert_eq!((reads.ask(), reads.len()), (None, 0));
@@ -348,7 +350,8 @@ mod tests {
     fn a_restarted_node_never_reuses_read_tokens() {
         let name = || {
             let first = Process.unique();
-            let (mut reads, (readers, _clients)) = (ReadRounds::new(first), clients(1));
+            let mut reads = ReadRounds::new(first);
+            let (readers, _clients) = clients(1);
             reads.queue(readers.into_iter());
             reads.ask()
         };

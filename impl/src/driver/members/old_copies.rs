@@ -18,7 +18,7 @@ pub(crate) struct OldCopyWatch {
     /// Since when each follower has denied its acknowledgements, and has accepted nothing.
     denials: BTreeMap<NodeId, Instant>,
     /// The followers that have done so for an election timeout. Only this shows an old copy on a transport
-    /// without an address book, or with an earlier release. It is a warning, and shuts nobody out.
+    /// without an address book. It is a warning, and shuts nobody out.
     deniers: BTreeSet<NodeId>,
     shown: BTreeSet<NodeId>,
 }

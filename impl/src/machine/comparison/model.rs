@@ -257,7 +257,8 @@ impl Model for Faults {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let (claim, witness) = (Property::<Self>::always, Property::<Self>::sometimes);
+        let claim = Property::<Self>::always;
+        let witness = Property::<Self>::sometimes;
         vec![
             claim(NO_FALSE_ALARM, |_, it| it.flawed() > 0 || it.logged.differing.is_empty()),
             claim(MAJORITY_SERVES, |_, it| {

@@ -229,14 +229,14 @@ fn log_verdicts(before: &BTreeSet<NodeId>, standing: &Standing) {
         if standing.id == Some(*id) {
             error!(
                 index = since.0,
-                "this node's state differs from that of other members: {serving}. The node refuses reads \
+                "this node's state differs from the other members' states: {serving}. The node refuses reads \
                  and writes. Its copy may be the right one, so keep its directory, and follow \
                  docs/operate/differing-replicas.md"
             );
         } else {
             warn!(
                 member = %id, index = since.0,
-                "a member's state differs from that of other members: {serving}. Follow \
+                "a member's state differs from the other members' states: {serving}. Follow \
                  docs/operate/differing-replicas.md"
             );
         }

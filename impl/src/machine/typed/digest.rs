@@ -235,7 +235,8 @@ mod tests {
 
     /// Whether two nodes with these values accuse each other.
     fn differ<A: Serialize, B: Serialize>(one: A, other: B) -> bool {
-        let (one, other) = (digest(one), digest(other));
+        let one = digest(one);
+        let other = digest(other);
         one.content != other.content
             || one.ordered_parts == other.ordered_parts && one.order != other.order
     }

@@ -101,7 +101,12 @@ impl TypedParts {
 
     /// Captures the value for the comparison of the replicas.
     pub(crate) fn digest(&self) -> ValueDigest {
-        self.value.digest()
+        if self.is_used() {
+            return self.value.digest();
+        }
+        // Each node still has its own default, and no client has seen any of them.
+        let why = "the value has no first state yet. The first read or write stores one";
+        Box::new(|| Err(why.to_owned()))
     }
 
     /// Is true while the node's last snapshot has failed.

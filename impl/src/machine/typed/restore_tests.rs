@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use quorate_spec::EntryId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -107,7 +106,13 @@ fn assert_accepted(level: u32, value: &Value) {
 
 #[track_caller]
 fn assert_refused(level: u32, value: &Value, words: &str) {
-    for outcome in restore(level, value) {
+    assert_refused_in_each_form(level, value, [words; 2]);
+}
+
+/// The readable form does not show whether a key is a field's name, so its refusal has other words.
+#[track_caller]
+fn assert_refused_in_each_form(level: u32, value: &Value, words: [&str; 2]) {
+    for (outcome, words) in restore(level, value).iter().zip(words) {
         let is_right = |why: &String| why.contains(words) && !why.contains(SECRET);
         assert!(outcome.as_ref().is_err_and(is_right), "{value}: {outcome:?}");
     }
@@ -123,7 +128,8 @@ fn a_declaration_drops_its_field_and_no_other() {
 
     let beside = json!({"users": {"a": {"name": "a", "age": 7, "city": "b"}}});
     assert_refused(OLDER, &beside, "users.*");
-    assert_refused(OLDER, &json!({"users": {"a": user}, "age": 7}), "the field `age`");
+    let words = ["the field `age`", "lose a field."];
+    assert_refused_in_each_form(OLDER, &json!({"users": {"a": user}, "age": 7}), words);
     assert_refused(OLDER, &json!({"users": {}, "extra": {"Narrow": 0.1}}), "`extra.Narrow`");
 }
 
@@ -131,10 +137,11 @@ fn a_declaration_drops_its_field_and_no_other() {
 fn a_field_without_data_may_go_unless_it_looks_renamed() {
     for blank in [json!(null), json!(false), json!(0), json!(""), json!([]), json!({})] {
         assert_accepted(OLDER, &json!({"users": {}, "former": blank}));
-        assert_refused(OLDER, &json!({"former": blank}), "the field `former`");
+        assert_refused(OLDER, &json!({"former": blank}), "lose a field.");
     }
     for data in [json!(true), json!(-1), json!(0.5), json!("a"), json!([0]), json!({"a": 0})] {
-        assert_refused(OLDER, &json!({"users": {}, "former": data}), "the field `former`");
+        let words = ["the field `former`", "lose a field."];
+        assert_refused_in_each_form(OLDER, &json!({"users": {}, "former": data}), words);
     }
 }
 
@@ -146,7 +153,11 @@ fn many_empty_fields_hide_no_field_with_data() {
         json!({"users": BTreeMap::from_iter((0..2_000).map(user))})
     };
     assert_accepted(OLDER, &users(0));
-    assert_refused(OLDER, &users(1), "the field `users.*.city`");
+    assert_refused_in_each_form(
+        OLDER,
+        &users(1),
+        ["the field `users.*.city`", "a field in `users.*`"],
+    );
 }
 
 #[test]
@@ -169,9 +180,14 @@ fn an_older_program_skips_a_new_field_but_no_renamed_one() {
 
 #[test]
 fn no_refusal_quotes_a_key_or_a_value() {
+    let city = json!({"users": {SECRET: {"name": "a", "city": SECRET}}});
+    assert_refused_in_each_form(OLDER, &city, ["the field `users.*.city`", "a field in `users.*`"]);
+    let tokens = json!({"users": {}, "tokens": {SECRET: {SECRET: 1}}});
+    assert_refused_in_each_form(OLDER, &tokens, ["the field `tokens`", "lose a field."]);
+
     let cases = [
-        (json!({"users": {SECRET: {"name": "a", "city": SECRET}}}), "the field `users.*.city`"),
-        (json!({"users": {}, "tokens": {SECRET: {SECRET: 1}}}), "the field `tokens`"),
+        (json!({SECRET: 1}), "lose a field."),
+        (json!({"extra": {"Optional": {SECRET: 1}}}), "a field in `extra.Optional`"),
         (json!({"extra": {"Optional": {SECRET: 1, "alice": 2}}}), "a field in `extra.Optional`"),
         (json!({"extra": {"Number": SECRET}}), "another type"),
         (json!({"extra": {"Kind": SECRET}}), "unknown variant, expected `Known`"),
@@ -197,8 +213,10 @@ fn the_keys_of_a_dropped_flattened_map_are_no_fields() {
         tokens: BTreeMap<&'static str, u8>,
     }
     let earlier = Earlier { users: [].into(), tokens: [(SECRET, 1)].into() };
-    let why = restore_in(CborForm::Compact, OLDER, &earlier).expect_err("it has data");
-    assert!(why.contains("lose a field") && !why.contains(SECRET), "{why}");
+    for form in [CborForm::Compact, CborForm::Readable] {
+        let why = restore_in(form, OLDER, &earlier).expect_err("it has data");
+        assert!(why.contains("lose a field") && !why.contains(SECRET), "{why}");
+    }
 }
 
 #[test]
