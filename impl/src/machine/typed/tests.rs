@@ -183,7 +183,7 @@ fn a_readable_snapshot_may_lose_a_field_only_if_its_writer_is_newer() -> Result<
     let same_level = encode_state(Latest::<_, 0>(new.clone()))?;
     assert!(same_level.starts_with(encoding::SNAPSHOT.readable));
     let refused = decode_state::<Latest<BTreeMap<char, Old>>>(&same_level);
-    assert!(refused.is_err_and(|why| why.contains("`*.*.Add.rank`")));
+    assert!(refused.is_err_and(|why| why.contains("a field in `*.*.Add`")));
     let restored: Latest<BTreeMap<char, Old>> = decode_state(&encode_state(Latest::<_, 1>(new))?)?;
     assert_eq!(restored.0[0][&'k'], Old::Add { job: "a".into() });
     Ok(())
@@ -284,7 +284,7 @@ fn a_large_command_loses_no_field_either() -> Result<(), String> {
     let bytes = encode_command::<Latest<_>>(job)?;
     assert!(
         decode_command::<Latest<BTreeMap<char, Old>>>(&bytes)
-            .is_err_and(|why| why.contains("rank`"))
+            .is_err_and(|why| why.contains("a field in `*.Add`"))
     );
     Ok(())
 }
