@@ -216,7 +216,7 @@ async fn a_node_stops_at_a_field_that_is_new_in_a_key() -> Outcome {
     assert!(old.read(|it| it.value.is_some()).await?);
     new.write(keyed(&["name", "owner"])).await?;
     let reason = soon("the node stops", old.handle().stopped()).await.to_string();
-    assert!(reason.contains("owner"), "{reason}");
+    assert!(reason.contains("a field in `Keyed.*`"), "{reason}");
     Ok(())
 }
 
