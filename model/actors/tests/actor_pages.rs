@@ -5,7 +5,10 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use quorate_actors::results::story;
+use quorate_actors::{Bug, PROPERTIES, SCENARIOS, model, with_monitor};
 use serde_json::Value;
+use stateright::Model;
 
 const ACTORS: &str = env!("CARGO_BIN_EXE_quorate-actors");
 const PHANTOM: &str = env!("CARGO_BIN_EXE_phantom-leader");
@@ -132,15 +135,42 @@ fn a_page_without_clocks_does_not_call_non_disruption_true() {
 #[test]
 fn the_page_hides_the_search_button_and_the_lists_that_say_safety_holds_off_the_run() {
     let explorer = Explorer::open(ACTORS, "elect VotesTwice ElectionSafety");
-    let page = explorer.shown(&explorer.path);
-    let hidden = page.split_once("{ display: none }").expect("a style").0;
-    assert_says(hidden, &["nav button", "nav h3 + ul + h3 + ul"]);
+    assert_says(&explorer.get("/app.css"), &["nav button", "nav h3 + ul + h3 + ul"]);
+    assert!(!explorer.get("/app.js").contains("window.onhashchange();"));
 
     // The style fits only this layout of Stateright's page.
     let layout = explorer.get("/");
     assert_eq!(layout.matches("<button").count(), 1);
     assert_eq!(layout.matches("<h3>").count(), 2);
     assert_says(&layout, &["<h3>Current state</h3>\n            <ul"]);
+}
+
+#[test]
+fn every_built_in_witness_has_words_for_its_run() {
+    let model = model(SCENARIOS[0], Bug::None);
+    let run = [(with_monitor(&model).init_states().remove(0), None)];
+
+    let claimed = PROPERTIES.iter().filter(|it| it.is_claimed()).flat_map(|it| it.witnesses);
+    let of_scenarios = SCENARIOS.iter().flat_map(|it| it.witnesses).copied();
+    for witness in claimed.map(|(name, _)| *name).chain(of_scenarios) {
+        assert_says(&story(witness, &run), &["At the end of this run, "]);
+    }
+}
+
+#[test]
+fn the_link_of_a_witness_in_a_walk_loads_only_its_own_steps() {
+    let explorer = Explorer::open(ACTORS, "race5");
+    let about: Value = explorer.get("/.page").parse().expect("JSON");
+    let mut goals = about["goals"].as_array().expect("a list").iter();
+    let number = goals.position(|it| it["name"] == "LeaderChanged").expect("a witness");
+
+    let found: Value = explorer.get(&format!("/.run/{number}")).parse().expect("JSON");
+    let path = found["path"].as_str().expect("a run");
+    assert_says(
+        &explorer.shown(path),
+        &["This state shows LeaderChanged.", "two servers have led"],
+    );
+    assert_eq!(explorer.offers(&path[..path.rfind('/').expect("steps")]).len(), 2);
 }
 
 #[test]

@@ -12,12 +12,14 @@ use std::net::TcpListener;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use quorate_actors::results::page::{Page, Step, reserve};
+use quorate_actors::results::page::{Goal, MOST_STATES, Page, Position, Step, reserve};
 use quorate_actors::results::{Steps, grouped, line, news, opening, wrapped};
 use quorate_actors::{BUGS, Bug, model, with_monitor};
-use stateright::{Checker, HasDiscoveries, Model, Path};
+use stateright::{Checker, Expectation, HasDiscoveries, Model, Path};
 
-use register::{FIRST_VALUE, LINEARIZABLE, RegisterModel, register, scenario};
+use register::{
+    FIRST_VALUE, LINEARIZABLE, READ_ANSWERED, RegisterAction, RegisterModel, register, scenario,
+};
 use view::{Register, cluster, step, story};
 
 /// A search spends much of its time on copies of states.
@@ -30,8 +32,8 @@ Usage: phantom-leader [BUG]
 
 A client writes through one server. Once that has succeeded, it reads from
 another, which answers under its lease. Try the bug LongLease.
-`explore` serves the run in Stateright's Explorer, if the search finds one.
-Without a BUG, it searches nothing, and lets you choose each step.
+`explore` serves the run in Stateright's Explorer, or else lets you choose each step.
+Without a BUG, it searches nothing.
 Exit codes: 0 every history is linearizable, 1 one is not, 2 an error.";
 
 /// The command line.
@@ -74,10 +76,10 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     match (&violation, listener) {
         (Some(violation), Some(listener)) => serve_run(bug, violation, listener)?,
         (Some(violation), None) => print_run(bug, violation)?,
-        (None, Some(listener)) if only_opens => {
+        (None, Some(listener)) => {
             page(bug, true).serve("Choose each step of the servers and the client:", listener)?;
         }
-        (None, _) => {}
+        (None, None) => {}
     }
     Ok(if violation.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
@@ -136,7 +138,7 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
     let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let Some(path) = checker.discovery(LINEARIZABLE) else {
         let states = grouped(checker.unique_state_count());
-        let answers = if checker.discovery("ReadAnswered").is_some() { "can" } else { "cannot" };
+        let answers = if checker.discovery(READ_ANSWERED).is_some() { "can" } else { "cannot" };
         writeln!(
             stdout(),
             "  Linearizable in all {states} states. {reader} {answers} answer the read."
@@ -144,8 +146,14 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
         return Ok(None);
     };
 
+    let (run, steps) = shown_run(bug, reads_from_n0, &path.into_actions());
+    Ok(Some(Violation { reads_from_n0, run, steps }))
+}
+
+/// The states and the steps of these actions, as they are printed and drawn.
+fn shown_run(bug: Bug, reads_from_n0: bool, actions: &[RegisterAction]) -> (Box<Steps>, Vec<Step>) {
     let replay = replay(bug, reads_from_n0);
-    let path = Path::from_actions(&replay, replay.init_states().remove(0), &path.into_actions());
+    let path = Path::from_actions(&replay, replay.init_states().remove(0), actions);
     let path = path.expect("the model has taken these steps");
 
     let mut run = Vec::new();
@@ -155,7 +163,7 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
         run.push((cluster(&state), step.as_ref().and_then(Step::action)));
         steps.extend(step);
     }
-    Ok(Some(Violation { reads_from_n0, run: run.into(), steps }))
+    (run.into(), steps)
 }
 
 /// The model in which runs are shown.
@@ -198,5 +206,24 @@ fn serve_run(bug: Bug, violation: &Violation, listener: TcpListener) -> io::Resu
 
 fn page(bug: Bug, reads_from_n0: bool) -> Page {
     let start = Arc::new(Register::start(replay(bug, reads_from_n0)));
-    Page { scenario: scenario(), bug, start, run: None, story }
+    let goal = |(expectation, name)| Goal {
+        name,
+        is_witness: expectation == Expectation::Sometimes,
+        is_listed: expectation == Expectation::Sometimes || bug != Bug::None,
+        start: start.clone(),
+        search: Box::new(move || find(bug, reads_from_n0, name)),
+    };
+    let goals = start.properties().into_iter().map(goal).collect();
+    Page { scenario: scenario(), bug, start, run: None, story, goals }
+}
+
+/// A shortest run that decides this property or witness.
+fn find(bug: Bug, reads_from_n0: bool, name: &'static str) -> Option<Vec<Step>> {
+    let mut searched = register(model(scenario(), bug), reads_from_n0);
+    searched.properties.retain(|it| it.name == name);
+
+    // Stateright's limit also counts the states that it meets again.
+    let checker = searched.checker().target_state_count(MOST_STATES).spawn_bfs().join();
+    let (_, steps) = shown_run(bug, reads_from_n0, &checker.discovery(name)?.into_actions());
+    Some(steps)
 }

@@ -15,6 +15,7 @@ use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
 pub(crate) const FIRST_VALUE: char = '-';
 pub(crate) const LINEARIZABLE: &str = "Linearizable";
+pub(crate) const READ_ANSWERED: &str = "ReadAnswered";
 
 type History = LinearizabilityTester<Id, Register<char>>;
 pub(crate) type RegisterModel = ActorModel<RegisterActor<Store>, Scenario, History>;
@@ -56,7 +57,7 @@ pub(crate) fn register(servers: RaftModel, reads_from_n0: bool) -> RegisterModel
         .record_msg_in(RegisterMsg::record_returns)
         .within_boundary(is_within)
         .property(Always, LINEARIZABLE, |_, state| state.history.is_consistent())
-        .property(Sometimes, "ReadAnswered", |_, state| {
+        .property(Sometimes, READ_ANSWERED, |_, state| {
             state.network.iter_deliverable().any(|it| matches!(it.msg, RegisterMsg::GetOk(..)))
         })
 }

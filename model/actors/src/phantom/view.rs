@@ -12,7 +12,7 @@ use stateright::actor::{Envelope, Id, Network};
 use stateright::{Expectation, Model};
 
 use crate::register::{
-    FIRST_VALUE, RegisterAction, RegisterModel, RegisterState, scenario, servers_of,
+    FIRST_VALUE, READ_ANSWERED, RegisterAction, RegisterModel, RegisterState, scenario, servers_of,
 };
 
 /// The servers and their own messages, without the client.
@@ -80,8 +80,12 @@ fn client_sentence(
     })
 }
 
-/// Why the history of this run is not linearizable.
-pub(crate) fn story(_property: &str, run: &Steps) -> String {
+/// Why the history of this run is not linearizable, or how it shows the witness.
+pub(crate) fn story(property: &str, run: &Steps) -> String {
+    if property == READ_ANSWERED {
+        return "The answer to the client's read is on its way.".to_owned();
+    }
+
     let symptom =
         format!("The client's write had succeeded, but its later read returns {FIRST_VALUE:?}.");
 

@@ -3,14 +3,15 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::net::TcpListener;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(crate) use quorate_actors::results::page::reserve;
-use quorate_actors::results::page::{Page, Position, Step};
+use quorate_actors::results::page::{Goal, MOST_STATES, Page, Position, Step};
 use quorate_actors::results::{story, wrapped};
-use quorate_actors::search::Run;
+use quorate_actors::search::{Interruption, Run, Search, Stage};
 use quorate_actors::{
-    Bug, RaftModel, Scenario, State, model_for, next_within_bounds, with_monitor,
+    Bug, Invariant, RaftModel, Scenario, State, model, model_for, next_within_bounds, with_monitor,
 };
 use stateright::{Expectation, Model};
 
@@ -27,22 +28,68 @@ pub(crate) fn serve(
     advice: Option<String>,
     reserved: TcpListener,
 ) -> io::Result<()> {
-    let searched = model_for(scenario, bug, run.map(|run| run.property));
-    let model = Arc::new(with_monitor(&searched));
-    let state = model.init_states().remove(0);
-    let start = Arc::new(Cluster { model, state });
-    let mut page = Page { scenario, bug, start, run: None, story };
+    let start = start(scenario, bug, run.map(|run| run.property));
+    let expects_violations = bug != Bug::None || run.is_some_and(Run::is_counterexample);
+    let goals = goals(scenario, bug, expects_violations);
+    let mut page = Page { scenario, bug, start, run: None, story, goals };
 
     let Some(run) = run else {
         let name = scenario.name;
         return page.serve(&format!("Choose each step of the scenario {name} yourself:"), reserved);
     };
 
-    let steps = run.path.clone().into_actions().into_iter().map(Step::Cluster);
-    page.run = Some((run.property, steps.collect()));
+    page.run = Some((run.property, steps_of(run)));
     let mut story = wrapped(&run.story, "");
     story.extend(advice.map(|advice| format!("\n{advice}")));
     page.serve(&format!("{story}\nThis run {} {}:", run.verb, run.property), reserved)
+}
+
+/// The first state of the model in which a run to this property or witness is shown.
+fn start(scenario: Scenario, bug: Bug, wanted: Option<&str>) -> Arc<dyn Position> {
+    let model = Arc::new(with_monitor(&model_for(scenario, bug, wanted)));
+    let state = model.init_states().remove(0);
+    Arc::new(Cluster { model, state })
+}
+
+fn steps_of(run: &Run) -> Vec<Step> {
+    run.path.clone().into_actions().into_iter().map(Step::Cluster).collect()
+}
+
+/// Every property and witness of the scenario.
+fn goals(scenario: Scenario, bug: Bug, expects_violations: bool) -> Vec<Goal> {
+    let mut goals = Vec::new();
+    for property in model(scenario, Bug::None).properties {
+        let name = property.name;
+        let is_witness = property.expectation == Expectation::Sometimes;
+        goals.push(Goal {
+            name,
+            is_witness,
+            is_listed: if is_witness {
+                scenario.witnesses.contains(&name)
+            } else {
+                expects_violations
+            },
+            start: start(scenario, bug, Some(name)),
+            search: Box::new(move || find(scenario, bug, name)),
+        });
+    }
+
+    // The page searches in this order, and a property is most likely broken where it is at stake.
+    let is_at_stake = |name| {
+        let witnesses = Invariant::named(name).map_or(&[][..], |it| it.witnesses);
+        witnesses.iter().any(|(witness, _)| scenario.witnesses.contains(witness))
+    };
+    goals.sort_by_key(|goal| !is_at_stake(goal.name));
+    goals
+}
+
+fn find(scenario: Scenario, bug: Bug, name: &str) -> Option<Vec<Step>> {
+    let progress = |stage, states| match stage {
+        Stage::First if states > MOST_STATES => ControlFlow::Break(Interruption::TimeLimit),
+        _ => ControlFlow::Continue(()),
+    };
+    let search = Search { wanted: Some(name), progress: &progress, ..Search::default() };
+    search.run(&model_for(scenario, bug, Some(name))).run.as_ref().map(steps_of)
 }
 
 /// A state of the actor model.

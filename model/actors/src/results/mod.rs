@@ -19,6 +19,7 @@ pub mod saved;
 pub(crate) mod story;
 mod summary;
 mod text;
+mod witnesses;
 
 pub use diagram::diagram;
 pub use labels::describe;

@@ -55,7 +55,7 @@ pub fn story(property: &str, run: &Steps) -> String {
 
 pub(super) fn words(property: &str, run: &Steps) -> Words {
     let Some(invariant) = Invariant::named(property) else {
-        return format!("The last state of this run decides {property}.").into();
+        return super::witnesses::sentence(property).into();
     };
 
     let words = (invariant.words)(run);

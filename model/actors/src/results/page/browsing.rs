@@ -2,11 +2,13 @@
 //!
 //! The Explorer's clicks ignore `within_boundary`, and its verdicts come only from its own search. So
 //! `next_state` enforces the scenario's bounds, and the boundary leads that search along the run.
+//!
+//! The page's own run has the first state 0. The run of each goal has a first state of its own after it.
 
 use std::collections::HashMap;
 use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use stateright::{Expectation, Model, Path, Property};
 
@@ -18,13 +20,17 @@ use crate::results::labels::in_flight;
 /// For how many states the page remembers the possible steps.
 const REMEMBERED: usize = 10_000;
 
+/// The possible steps, by first state and fingerprint.
+type PossibleSteps = HashMap<(usize, u64), Vec<Step>>;
+
 /// The Explorer shows this name.
+#[derive(Clone)]
 pub(super) struct RaftActors {
-    page: Page,
-    /// The properties in Stateright's list.
-    listed: Vec<(Expectation, &'static str)>,
-    /// By fingerprint. For each offered action, the Explorer replays the whole path to it.
-    possible: Mutex<HashMap<u64, Vec<Step>>>,
+    pub(super) page: Arc<Page>,
+    /// The result of each goal's search.
+    found: Arc<[OnceLock<Option<Vec<Step>>>]>,
+    /// For each offered action, the Explorer replays the whole path to it.
+    possible: Arc<Mutex<PossibleSteps>>,
 }
 
 /// A state of the page.
@@ -32,7 +38,9 @@ pub(super) struct RaftActors {
 pub(super) struct Place {
     pub(super) position: Arc<dyn Position>,
     fingerprint: u64,
-    /// How many steps of the served run lead here. `None` once the user has left that run.
+    /// The number of the first state.
+    pub(super) start: usize,
+    /// How many steps of that first state's run lead here. `None` once the user has left that run.
     progress: Option<usize>,
     /// For the state's text, which cannot see the page.
     has_clocks: bool,
@@ -46,27 +54,33 @@ pub(super) enum Choice {
     Unfold,
 }
 
-/// The conditions of the listed properties. A condition cannot capture its position in the list.
-macro_rules! conditions {
-    ($($index:literal)*) => {
-        [$(|model: &RaftActors, place: &Place| model.condition($index, place)),*]
-    };
-}
-
 impl RaftActors {
     pub(super) fn new(page: Page) -> RaftActors {
-        let mut listed = page.start.properties();
-        if let Some((property, _)) = &page.run {
-            // After one run, the Explorer would say that all other properties hold.
-            listed.retain(|(_, name)| name == property);
-        }
-        RaftActors { page, listed, possible: Mutex::default() }
+        let found = page.goals.iter().map(|_| OnceLock::new()).collect();
+        RaftActors { page: Arc::new(page), found, possible: Arc::default() }
     }
 
-    /// The served run in the Explorer's notation: the number of each chosen action.
-    pub(super) fn path_of_run(&self) -> String {
-        let mut path = "0".to_owned();
-        let mut place = self.init_states().remove(0);
+    /// The run from this first state: the property or witness that it decides, and its steps.
+    pub(super) fn run_from(&self, start: usize) -> Option<(&'static str, &[Step])> {
+        let Some(number) = start.checked_sub(1) else {
+            return self.page.run.as_ref().map(|(name, steps)| (*name, &steps[..]));
+        };
+        let goal = &self.page.goals[number];
+        Some((goal.name, self.found[number].get_or_init(&goal.search).as_deref()?))
+    }
+
+    /// The path to the goal with this number, if the search finds a run.
+    pub(super) fn path_to(&self, goal: usize) -> Option<String> {
+        let is_served =
+            self.run_from(0).is_some_and(|(name, _)| name == self.page.goals[goal].name);
+        let start = if is_served { 0 } else { goal + 1 };
+        self.run_from(start).map(|_| self.path_from(start))
+    }
+
+    /// The run from this first state in the Explorer's notation: the number of each chosen action.
+    pub(super) fn path_from(&self, start: usize) -> String {
+        let mut path = start.to_string();
+        let mut place = self.init_states().remove(start);
 
         while let Some(step) = self.next_of_run(&place) {
             let choice = Choice::Take(step.clone());
@@ -80,13 +94,13 @@ impl RaftActors {
         path
     }
 
-    fn place(&self, position: Arc<dyn Position>, progress: Option<usize>) -> Place {
+    fn place(&self, position: Arc<dyn Position>, start: usize, progress: Option<usize>) -> Place {
         let has_clocks = self.page.scenario.ticks > 0;
-        Place { fingerprint: position.fingerprint(), position, progress, has_clocks }
+        Place { fingerprint: position.fingerprint(), position, start, progress, has_clocks }
     }
 
     fn next_of_run(&self, place: &Place) -> Option<&Step> {
-        let (_, steps) = self.page.run.as_ref()?;
+        let (_, steps) = self.run_from(place.start)?;
         steps.get(place.progress?)
     }
 
@@ -96,17 +110,12 @@ impl RaftActors {
             known.clear();
         }
 
-        let steps = known.entry(place.fingerprint).or_insert_with(|| {
+        let steps = known.entry((place.start, place.fingerprint)).or_insert_with(|| {
             let mut steps = place.position.steps();
             steps.retain(|step| place.position.after(step).is_some());
             steps
         });
         steps.clone()
-    }
-
-    #[inline(never)]
-    fn condition(&self, index: usize, place: &Place) -> bool {
-        place.position.satisfies(self.listed[index].1)
     }
 }
 
@@ -115,7 +124,9 @@ impl Model for RaftActors {
     type Action = Choice;
 
     fn init_states(&self) -> Vec<Place> {
-        vec![self.place(self.page.start.clone(), Some(0))]
+        let of_goals = self.page.goals.iter().map(|goal| &goal.start);
+        let all = [&self.page.start].into_iter().chain(of_goals).enumerate();
+        all.map(|(start, position)| self.place(position.clone(), start, Some(0))).collect()
     }
 
     fn actions(&self, place: &Place, actions: &mut Vec<Choice>) {
@@ -136,21 +147,23 @@ impl Model for RaftActors {
 
         let follows_run = self.next_of_run(place) == Some(&step);
         let progress = if follows_run { place.progress.map(|steps| steps + 1) } else { None };
-        Some(self.place(place.position.after(&step)?, progress))
+        Some(self.place(place.position.after(&step)?, place.start, progress))
     }
 
     fn within_boundary(&self, place: &Place) -> bool {
-        self.page.run.is_none() || place.progress.is_some()
+        place.start == 0 && place.progress.is_some()
     }
 
+    /// Only the property of the page's run. After one run, the Explorer would say that all others hold.
     fn properties(&self) -> Vec<Property<RaftActors>> {
-        let conditions: [fn(&RaftActors, &Place) -> bool; 32] = conditions!(
-            0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31
-        );
-        let listed = self.listed.iter().cloned().zip(conditions);
-        listed
-            .map(|((expectation, name), condition)| Property { expectation, name, condition })
-            .collect()
+        let condition: fn(&RaftActors, &Place) -> bool = |model, place| {
+            model.run_from(0).is_some_and(|(name, _)| place.position.satisfies(name))
+        };
+
+        let served = self.run_from(0).map(|(name, _)| name);
+        let all = self.page.start.properties().into_iter();
+        let listed = all.filter(|(_, name)| Some(*name) == served);
+        listed.map(|(expectation, name)| Property { expectation, name, condition }).collect()
     }
 
     fn format_action(&self, choice: &Choice) -> String {
@@ -166,20 +179,25 @@ impl Model for RaftActors {
     }
 
     fn as_svg(&self, path: Path<Place, Choice>) -> Option<String> {
-        Some(picture(&self.page, &path.into_vec()))
+        Some(picture(self, &path.into_vec()))
+    }
+}
+
+impl Place {
+    fn key(&self) -> (u64, usize, Option<usize>) {
+        (self.fingerprint, self.start, self.progress)
     }
 }
 
 impl PartialEq for Place {
     fn eq(&self, other: &Place) -> bool {
-        self.fingerprint == other.fingerprint && self.progress == other.progress
+        self.key() == other.key()
     }
 }
 
 impl Hash for Place {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.fingerprint.hash(hasher);
-        self.progress.hash(hasher);
+        self.key().hash(hasher);
     }
 }
 

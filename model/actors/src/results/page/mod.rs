@@ -1,10 +1,11 @@
 //! Serves a run, or a model from its start, in Stateright's own Explorer. Both programs use this page.
 
 mod browsing;
+mod front;
 mod picture;
 
-use std::io::{self, Read, Write, stdout};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::{self, Write, stdout};
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use stateright::{Expectation, Model};
 use super::{Steps, describe};
 use crate::{Action, Bug, Scenario, State};
 use browsing::RaftActors;
+use front::{Front, request};
 
 /// What the Explorer shows.
 pub struct Page {
@@ -26,9 +28,28 @@ pub struct Page {
     pub start: Arc<dyn Position>,
     /// The run that the link opens: the property that it decides, and its steps.
     pub run: Option<(&'static str, Vec<Step>)>,
-    /// Explains why a run breaks a property.
+    /// Explains why a run breaks a property, or how it shows a witness.
     pub story: fn(&str, &Steps) -> String,
+    /// The properties and witnesses whose runs the page links to.
+    pub goals: Vec<Goal>,
 }
+
+/// A property or a witness. The search for its run begins when the browser first asks for it.
+pub struct Goal {
+    /// Its name.
+    pub name: &'static str,
+    /// Otherwise it is a property.
+    pub is_witness: bool,
+    /// Whether the scenario must reach this witness, or whether the page searches for this property unasked.
+    pub is_listed: bool,
+    /// The first state of the model in which its run is shown.
+    pub start: Arc<dyn Position>,
+    /// Finds the run, and gives up after [`MOST_STATES`].
+    pub search: Box<dyn Fn() -> Option<Vec<Step>> + Send + Sync>,
+}
+
+/// The page's search for one run visits so many states, or takes so many steps of walks.
+pub const MOST_STATES: usize = 500_000;
 
 /// A state of a model. Behind this trait, Stateright's Explorer is compiled once for all models.
 pub trait Position: Send + Sync {
@@ -84,37 +105,36 @@ impl Page {
     /// Prints the introduction and the link, and serves until the process ends.
     pub fn serve(self, introduction: &str, reserved: TcpListener) -> io::Result<()> {
         let address = reserved.local_addr()?;
-        let has_run = self.run.is_some();
         let model = RaftActors::new(self);
-        let link = format!("http://{address}/#/steps/{}", model.path_of_run());
+        let link = format!("http://{address}/#/steps/{}", model.path_from(0));
+        let front = Front::new(model.clone(), start_stateright(model)?);
 
-        drop(reserved);
-        let server = thread::spawn(move || drop(model.checker().serve(address)));
-        while !server.is_finished() && !is_ready(address, has_run).unwrap_or(false) {
-            thread::sleep(Duration::from_millis(20));
-        }
-
-        if !server.is_finished() {
-            writeln!(stdout(), "{introduction}\n{link}\nPress Ctrl-C to stop.")?;
-        }
-        server.join().map_err(|_| io::Error::other("Stateright's web server has failed."))
+        writeln!(stdout(), "{introduction}\n{link}\nPress Ctrl-C to stop.")?;
+        front.serve(&reserved);
+        Ok(())
     }
+}
+
+/// Starts Stateright's server on a free port of this machine, and waits until it answers.
+fn start_stateright(model: RaftActors) -> io::Result<SocketAddr> {
+    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let has_run = model.page.run.is_some();
+    let server = thread::spawn(move || drop(model.checker().serve(address)));
+
+    while !is_ready(address, has_run).unwrap_or(false) {
+        if server.is_finished() {
+            return Err(io::Error::other("Stateright's web server has failed."));
+        }
+        thread::sleep(Duration::from_millis(20));
+    }
+    Ok(address)
 }
 
 /// Whether the server answers. The Explorer lists a run only after its own search has followed it.
 fn is_ready(address: SocketAddr, has_run: bool) -> io::Result<bool> {
     if has_run {
-        request(address, "POST /.runtocompletion")?;
+        request(address, "POST", "/.runtocompletion")?;
     }
-    let status = request(address, "GET /.status")?;
+    let status = request(address, "GET", "/.status")?.unwrap_or_default();
     Ok(!has_run || status.contains(r#""done":true"#))
-}
-
-fn request(address: SocketAddr, line: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    write!(stream, "{line} HTTP/1.0\r\n\r\n")?;
-
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
 }

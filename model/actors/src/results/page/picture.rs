@@ -2,33 +2,25 @@
 
 use stateright::Expectation;
 
-use super::browsing::{Choice, Place};
-use super::{Page, Position};
+use super::browsing::{Choice, Place, RaftActors};
+use super::{MOST_STATES, Page, Position};
 use crate::Bug;
 use crate::results::commands::command_for_harm;
 use crate::results::diagram::diagram_of_steps;
 use crate::results::labels::background;
 use crate::results::rejections::broken_rules;
 use crate::results::story::words;
-use crate::results::{DEFAULT_SEED, Steps};
-
-/// Hides the parts of Stateright's page that would mislead. Its two lists of properties by state say
-/// "Safety holds" in every state off its own counterexample, broken or not. Its search replays the
-/// path to each state, and so takes many times as long as the terminal's.
-const HIDDEN: &str = "nav button, nav .heading-with-controls label, nav h3, \
-    nav h3 + ul + h3 + ul, label:has([data-bind*=isCompleteState])";
-
-/// Without a run, Stateright's counts and its list of properties describe no search.
-const HIDDEN_WITHOUT_RUN: &str =
-    "nav .heading-with-controls, nav .heading-with-controls + ul, nav h3 + ul";
+use crate::results::{DEFAULT_SEED, Steps, grouped};
 
 const INVITATION: &str = "Click an action on the left to take a step. The page checks only the \
     states that you visit. To check more, run the command without <code>explore</code>.";
 
 type Choices = [(Place, Option<Choice>)];
 
-pub(super) fn picture(page: &Page, path: &Choices) -> String {
-    let last = &*path[path.len() - 1].0.position;
+pub(super) fn picture(model: &RaftActors, path: &Choices) -> String {
+    let page = &*model.page;
+    let Place { position: last, start, .. } = &path[path.len() - 1].0;
+    let last = &**last;
     let mut run = Vec::new();
     let mut steps = Vec::new();
     for (place, choice) in path {
@@ -39,15 +31,29 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
     }
     run.push((last.cluster(), None));
 
-    let broken = broken_property(page, last);
+    // The Explorer draws all first states at once, and that must not start their searches.
+    let goal = match start.checked_sub(1) {
+        Some(number) => Some(page.goals[number].name),
+        None => model.run_from(0).map(|(name, _)| name),
+    };
+    let broken = broken_property(goal, last);
     let mut verdict = match broken {
         Some(name) => {
             let story = escaped(&(page.story)(name, &run));
             format!("<b style='color: #ff8787'>{} is broken.</b> {story}", escaped(name))
         }
-        None if page.run.is_none() && steps.is_empty() => INVITATION.to_owned(),
+        None if goal.is_none() && steps.is_empty() => INVITATION.to_owned(),
         None => unharmed(page, &run),
     };
+
+    if let Some(witness) = goal.filter(|name| shows_witness(last, name)) {
+        let story = escaped(&(page.story)(witness, &run));
+        let title = format!("<b style='color: #8ce99a'>This state shows {}.</b>", escaped(witness));
+        verdict = match broken {
+            Some(_) => format!("{title} {story}<br>{verdict}"),
+            None => format!("{title} {story}"),
+        };
+    }
 
     if let Some(text) = background(&page.scenario, page.bug, &last.cluster()) {
         verdict += &format!("<br>{text}");
@@ -57,7 +63,7 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
         verdict += &format!("<br>To look for harm, run <code>{command}</code>");
     }
 
-    let mut html = style(page, path);
+    let mut html = style(path);
     html += &format!(
         "<div id='story' style='font: 14px/1.35 sans-serif; margin: 4px 8px'><b>{}</b> {}<br>\
          {verdict}</div>",
@@ -73,16 +79,23 @@ pub(super) fn picture(page: &Page, path: &Choices) -> String {
 fn limits(page: &Page) -> String {
     let mut text = String::new();
     if page.run.is_some() {
-        text += "Stateright's counts and its property on the left cover only the run that the link \
-                 opens.<br>";
+        text += "Stateright's counts and its property on the left cover only the run that the \
+                 program's link opens.<br>";
     }
+
+    let most = grouped(MOST_STATES);
+    text += &format!("The page's search for another run gives up after {most} states.<br>");
 
     let bounds = escaped(&page.scenario.to_string());
     text + &format!("The page offers only the actions within the bounds of the scenario {bounds}")
 }
 
-/// A property that this state breaks, if possible the one of the served run.
-fn broken_property(page: &Page, position: &dyn Position) -> Option<&'static str> {
+fn shows_witness(position: &dyn Position, name: &'static str) -> bool {
+    position.properties().contains(&(Expectation::Sometimes, name)) && position.satisfies(name)
+}
+
+/// A property that this state breaks, if possible the goal of its run.
+fn broken_property(goal: Option<&'static str>, position: &dyn Position) -> Option<&'static str> {
     let mut broken = Vec::new();
     for (expectation, name) in position.properties() {
         if expectation == Expectation::Always && !position.satisfies(name) {
@@ -90,10 +103,7 @@ fn broken_property(page: &Page, position: &dyn Position) -> Option<&'static str>
         }
     }
 
-    match page.run {
-        Some((served, _)) if broken.contains(&served) => Some(served),
-        _ => broken.first().copied(),
-    }
+    goal.filter(|name| broken.contains(name)).or(broken.first().copied())
 }
 
 /// A user's property may have a name such as "commit<last".
@@ -120,24 +130,12 @@ fn unharmed(page: &Page, run: &Steps) -> String {
     text
 }
 
-fn style(page: &Page, path: &Choices) -> String {
-    let mut hidden = HIDDEN.to_owned();
-    if page.run.is_none() {
-        hidden += &format!(", {HIDDEN_WITHOUT_RUN}");
-    }
+/// "Show all possible actions" is no step, so it gets no number in the list of actions.
+fn style(path: &Choices) -> String {
+    let unfolded = path.iter().position(|(_, choice)| *choice == Some(Choice::Unfold));
+    let Some(index) = unfolded else { return String::new() };
 
-    // The list of actions gets the numbers of the story. Its first two rows are no steps.
-    let mut unnumbered = ".path-list li:nth-child(-n+2)".to_owned();
-    if let Some(index) = path.iter().position(|(_, choice)| *choice == Some(Choice::Unfold)) {
-        unnumbered += &format!(", .path-list li:nth-child({})", index + 3);
-    }
-
-    format!(
-        "<style>{hidden} {{ display: none }} \
-         .path-list {{ counter-reset: step }} \
-         .path-list li {{ counter-increment: step }} \
-         .path-list li::marker {{ content: counter(step) '. ' }} \
-         :is({unnumbered}) {{ counter-increment: none }} \
-         :is({unnumbered})::marker {{ content: '' }}</style>"
-    )
+    // Two rows stand before the first step.
+    let row = format!(".path-list li:nth-child({})", index + 3);
+    format!("<style>{row} {{ counter-increment: none }} {row}::marker {{ content: '' }}</style>")
 }
