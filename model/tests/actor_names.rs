@@ -4,7 +4,7 @@ use quorate_checker::slices;
 use quorate_model::ledger::ActorResults;
 use serde_json::{Value, json};
 
-use crate::common::{checked, quorate_model, refusal};
+use crate::common::{checked, has_no_violation, quorate_model, refusal};
 
 /// The text of a successful command, in one line.
 fn printed(line: &str) -> String {
@@ -22,8 +22,8 @@ fn quorum_intersection_also_compares_elections_with_commits() {
             "--voters {voters} --election-quorum {election} --commit-quorum {commit} --led --terms 1 \
              --claim QuorumIntersection"
         ));
-        let expected = if election + commit > voters { 0 } else { 12 };
-        assert_eq!(code, expected, "{text}");
+        let is_safe = election + commit > voters;
+        assert!(if is_safe { has_no_violation(code, &text) } else { code == 12 }, "{text}");
         assert_eq!(text.contains("VIOLATED: QuorumIntersection"), code == 12, "{text}");
         assert!(!text.contains("nothing here put QuorumIntersection at stake"), "{text}");
     }

@@ -147,7 +147,7 @@ fn record_the_tours() {
         let ends = |it: &Actors, state: &State| {
             (property.condition)(it, &it.state(state)) == mutation.is_none()
         };
-        let way = shortest_to(&model, &ends, usize::MAX).expect(shows);
+        let way = shortest_to(&model, named("actors"), &ends, usize::MAX).expect(shows);
         let steps = way.route(&model.numbered_initials(), |it| model.next_steps(it)).expect(shows);
         let mutant = mutation.map(|it| it.name().to_owned());
         let tour = Tour { slice: "actors".to_owned(), mutant, shows: shows.to_owned(), steps };
@@ -172,7 +172,9 @@ fn a_mutant_of_each_feature_fails_with_a_trace() {
     ] {
         let slice = Slice { symmetric: false, forgets: false, led, ..named("actors") };
         let model = Actors::new(slice, Guards::broken(mutation));
-        let way = shortest(&model, ClaimSet::of(&[claim]), 1_000_000).expect("the claim fails");
+        let way =
+            shortest(&model, Slice { led, ..named("actors") }, ClaimSet::of(&[claim]), 1_000_000)
+                .expect("the claim fails");
         println!("{}: {}", mutation.name(), mutation.about());
         println!("{}\n", narrate::trace(&model.raft, &way.trace(&model), claim));
         // Stateright refutes the model at the end of this trace and not before.

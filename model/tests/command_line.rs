@@ -67,15 +67,14 @@ fn a_recorded_slice_is_not_run_again() {
     let file = folder.path().join("deep.json");
     let path = file.to_str().expect("UTF-8");
     let said = || {
-        let output =
-            quorate_model(&["check", "deep-isolated", "single", "--deep", "--record", path]);
+        let output = quorate_model(&["check", "deep-isolated", "--deep", "--record", path]);
         assert_eq!(output.status.code(), Some(0));
         String::from_utf8(output.stdout).expect("UTF-8")
     };
     let first = said();
     assert!(first.starts_with("0 of 1 slices are in") && first.contains("1 slice as expected"));
     let record = std::fs::read_to_string(&file).expect("the file was written");
-    assert!(record.contains("\"slice\":\"deep-isolated\"") && !record.contains("single"));
+    assert!(record.contains("\"slice\":\"deep-isolated\""));
     let again = said();
     assert!(again.starts_with("1 of 1 slices are in") && !again.contains("as expected"), "{again}");
     std::fs::write(&file, "{").expect("the file can be written");

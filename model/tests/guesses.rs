@@ -4,7 +4,7 @@ use quorate_checker::{ClusterCheck, ModelState};
 use quorate_spec::property::Claim;
 use quorate_spec::{Duration, Instant, Refusal, Rules};
 
-use crate::common::checked;
+use crate::common::{checked, has_no_violation};
 use crate::old_rules::{explored, reopened, states};
 
 const TWO: &str = "--voters 2 --led";
@@ -61,13 +61,13 @@ fn a_violation_that_a_guess_hides_is_the_verdict() {
 fn a_confirmed_pass_has_no_doubt() {
     for flags in ["--lease --late-messages 1", "--max-steps 3", "--reads 1 --processes 2"] {
         let (code, report, text) = checked(&format!("{TWO} {flags}"));
-        assert!(code == 0 && report["cluster"][DOUBT] == false, "{text}");
+        assert!(has_no_violation(code, &text) && report["cluster"][DOUBT] == false, "{text}");
         assert!(!text.contains("hide"), "{text}");
     }
 }
 
 #[test]
-fn a_pass_that_rests_on_a_guess_says_so_and_keeps_its_exit_code() {
+fn a_pass_that_rests_on_a_guess_is_no_pass_unless_guesses_are_trusted() {
     let cluster = format!("{TWO} --late-messages 1 --strict");
     let states = checked(&cluster).1["cluster"]["states"].take();
     let at_users_limit = format!("{cluster} --max-states {states}");
@@ -75,7 +75,8 @@ fn a_pass_that_rests_on_a_guess_says_so_and_keeps_its_exit_code() {
 
     for cluster in [at_users_limit, at_own_limit] {
         let (code, report, text) = checked(&cluster);
-        assert!(code == 0 && report["cluster"][DOUBT] == true, "{text}");
+        assert!(code == 3 && report["cluster"][DOUBT] == true, "{text}");
+        assert_eq!(checked(&format!("{cluster} --trust-guesses")).0, 0, "{cluster}");
         assert_eq!(report["cluster"]["verdict"], "EXHAUSTED");
         assert!(text.contains(&format!("in any reachable state, {UNLESS}")), "{text}");
     }
@@ -88,7 +89,7 @@ fn a_doubt_gives_the_number_of_states_at_which_its_search_stopped() {
 
     // The user has set no limit here.
     let (code, _, text) = checked("--led --transfers 1");
-    assert!(code == 0 && text.contains("stopped at its limit of 450,000 states"), "{text}");
+    assert!(code == 3 && text.contains("stopped at its limit of 450,000 states"), "{text}");
 }
 
 #[test]
@@ -98,7 +99,7 @@ fn a_pass_has_a_doubt_if_the_limit_of_steps_stops_only_the_search_with_fewer_gue
     );
 
     let (code, report, text) = checked(&format!("{cluster} --max-steps 2"));
-    assert!(code == 0 && report["cluster"]["verdict"] == "EXHAUSTED", "{text}");
+    assert!(code == 3 && report["cluster"]["verdict"] == "EXHAUSTED", "{text}");
     assert!(report["cluster"][DOUBT] == true && text.contains(UNLESS), "{text}");
     assert!(text.contains("its limit of steps, after all runs of up to 2 steps"), "{text}");
 
@@ -108,30 +109,28 @@ fn a_pass_has_a_doubt_if_the_limit_of_steps_stops_only_the_search_with_fewer_gue
 
 #[test]
 fn a_limit_of_steps_that_no_search_reaches_leaves_no_doubt() {
-    let (code, report, text) = checked(&format!("{TWO} --terms 1 --max-steps 50"));
+    let (code, report, text) = checked(&format!("{TWO} --max-steps 50"));
     assert!(code == 0 && report["cluster"]["verdict"] == "EXHAUSTED", "{text}");
     assert_eq!(report["cluster"][DOUBT], false, "{text}");
 }
 
 #[test]
-fn an_incomplete_search_and_random_runs_name_their_guesses() {
-    for (options, expected) in [("--max-states 800", 3), ("--simulate --runs 5", 0)] {
-        let (code, report, text) = checked(&format!("{HIDDEN} {options}"));
-        assert!(code == expected && report["cluster"][DOUBT] == true, "{text}");
-        assert!(text.contains("A reduction may hide a violation. Add --no-drop"), "{text}");
-    }
+fn an_incomplete_search_names_its_guesses() {
+    let (code, report, text) = checked(&format!("{HIDDEN} --max-states 800"));
+    assert!(code == 3 && report["cluster"][DOUBT] == true, "{text}");
+    assert!(text.contains("A reduction may hide a violation. Add --no-drop"), "{text}");
 }
 
 #[test]
-fn a_pass_by_stateright_has_a_doubt_unless_the_guesses_are_off() {
-    for search in ["--stateright", "--actors"] {
-        let (code, report, text) = checked(&format!("{TWO} {search} --strict"));
-        assert!(code == 0 && report[DOUBT] == true && text.contains(UNLESS), "{text}");
-
-        let exact = format!("{TWO} {search} --no-drop-dead-messages --no-forget-votes");
-        let (code, report, text) = checked(&exact);
-        assert!(code == 0 && report[DOUBT] == false && !text.contains("hide"), "{text}");
+fn random_runs_and_stateright_pass_only_after_a_search_with_fewer_guesses() {
+    for search in ["--stateright", "--actors", "--late-messages 1 --simulate --runs 20"] {
+        let (code, report, text) = checked(&format!("{TWO} {search}"));
+        let review = report.get("cluster").unwrap_or(&report);
+        assert!(code == 0 && review[DOUBT] == false && !text.contains("hide"), "{search}: {text}");
     }
+
+    let (code, report, text) = checked(&format!("{TWO} --late-messages any --stateright"));
+    assert!(code == 3 && report[DOUBT] == true && text.contains("No pass"), "{text}");
 }
 
 #[test]
@@ -160,7 +159,7 @@ fn only_a_lease_that_needs_a_forgotten_time_has_a_doubt() {
     };
 
     let middle = outcome(u64::midpoint);
-    assert!(middle.holds() && middle.reduction_may_hide_violation(), "{middle}");
+    assert!(!middle.holds() && middle.reduction_may_hide_violation(), "{middle}");
     assert!(middle.verdict().ends_with(UNLESS) && middle.to_string().contains("Your lease_start"));
 
     let earlier = outcome(|sent, _| sent.saturating_sub(1));
@@ -194,7 +193,7 @@ fn a_violation_behind_a_passed_deadline_leaves_a_doubt() {
     assert_eq!(broken, Some(Claim::Refines), "{at_deadline}");
 
     let after = cluster.rules(LeaseAfterTransfer(Instant::gt)).run().unwrap();
-    assert!(after.holds() && after.verdict().ends_with(UNLESS), "{after}");
+    assert!(!after.holds() && after.verdict().ends_with(UNLESS), "{after}");
     assert!(after.to_string().contains("Your gives_up_transfer treats a deadline"), "{after}");
 }
 
@@ -322,7 +321,10 @@ fn an_invariant_beside_a_read_ends_and_sees_the_real_rounds() {
     let cluster = ClusterCheck::new().voters(2).led().terms(1).reads(1).max_states(20_000);
 
     let blind = cluster.clone().invariant("true", |_| true).run().unwrap();
-    assert!(blind.holds() && blind.reduction_may_hide_violation(), "{blind}");
+    assert!(
+        blind.verdict().starts_with("EXHAUSTED") && blind.reduction_may_hide_violation(),
+        "{blind}"
+    );
 
     let few_rounds = |state: &ModelState<'_>| {
         state.servers().filter_map(|it| it.leadership()).all(|it| it.round < 5)
@@ -356,7 +358,7 @@ fn a_result_names_the_limit_on_a_busy_server_where_it_applies() {
         ("", false),
     ] {
         let (code, _, text) = checked(&format!("{cluster} {flags}"));
-        assert_eq!(code, 0, "{text}");
+        assert!(has_no_violation(code, &text), "{text}");
         assert_eq!(text.contains("a server takes no request --pending-writes"), applies, "{text}");
         assert_eq!(text.contains("a server at that limit takes no request"), applies, "{text}");
     }

@@ -1,9 +1,9 @@
-//! No setting is ignored: in each mode of `check`, it takes effect, or a refusal or a note names it.
+//! No setting is ignored: in each mode of `check`, it takes effect, or a refusal names it.
 
 use quorate_checker::ClusterCheck;
 use quorate_checker::slices::custom::SETTINGS;
 
-use crate::common::{checked, quorate_model};
+use crate::common::checked;
 
 const TINY: &str = "--voters 2 --terms 1";
 const LED: &str = "--voters 2 --led --terms 1";
@@ -61,7 +61,7 @@ const CASES: [(&str, &str); 47] = [
     ("--voters 2", "--no-forget-votes"),
 ];
 
-/// The states and the claims of a check, or `None` if a refusal or a note names the setting.
+/// The states and the claims of a check, or `None` if a refusal names the setting.
 fn found(line: &str, name: &str) -> Option<String> {
     let (code, report, text) = checked(&format!("{line} --threads 1"));
     if code == 2 {
@@ -69,9 +69,6 @@ fn found(line: &str, name: &str) -> Option<String> {
             text.contains(name.trim_end_matches('s')) || text.contains("actors"),
             "{line}: {text}"
         );
-        return None;
-    }
-    if text.contains(&format!("Note: --no-{name} has no effect")) {
         return None;
     }
     let (own, row) = (&report["cluster"], &report["slices"][0]);
@@ -152,42 +149,10 @@ fn an_option_without_effect_is_refused_by_name() {
 }
 
 #[test]
-fn an_option_that_release_3_ignored_gets_a_note_and_changes_no_result() {
-    let folder = tempfile::tempdir().unwrap();
-    let export = format!("--export {}", folder.path().join("run.json").display());
-    for (line, option) in [
-        ("--voters 2", "--worker-timeout 120"),
-        ("single", "--worker-timeout 5"),
-        ("--voters 2 --election-quorum 2 --commit-quorum 1", "--quorum 2"),
-        ("--voters 2 --election-quorum 1 --commit-quorum 1", "--quorum 2"),
-        ("--voters 2 --election-quorum 2 --commit-quorum 1 --stateright", "--quorum 1"),
-        ("--voters 2 --claim ElectionSafety", "--only LogMatching"),
-        ("--voters 2 --terms 1 --actors", "--no-instant-writes"),
-        ("--voters 2 --terms 1 --actors", "--no-late-votes"),
-        ("single", "--deep"),
-        ("links/one-link", "--deep"),
-        ("links/one-link", "--stateright"),
-        ("links/one-link", "--memory 1GiB"),
-        ("links/one-link", &export),
-    ] {
-        let result = |option: &str| {
-            let (code, report, text) = checked(&format!("{line} {option} --strict --threads 1"));
-            let states = [&report["cluster"]["states"], &report["slices"][0]["unique_states"]];
-            ((code, states.map(Clone::clone)), text)
-        };
-        let ((with, noted), (without, plain)) = (result(option), result(""));
-        assert!(with == without && with.0 != 2, "{line} {option}: {noted}");
-        let note = format!("Note: {} has no effect", option.split(' ').next().unwrap());
-        assert_eq!(noted.matches(&note).count(), 1, "{line} {option}: {noted}");
-        assert!(!plain.contains("Note:"), "{line}: {plain}");
-    }
-}
-
-#[test]
-fn a_leader_that_may_rightly_go_gets_the_verdict_of_release_3_and_a_note() {
+fn a_leader_that_may_rightly_go_gets_a_note() {
     for (line, expected, note) in [
         ("--flaky 1,2", 12, "--flaky names a majority"),
-        ("--flaky 1,2 --terms 1", 0, "--flaky names a majority"),
+        ("--flaky 1,2 --terms 1", 3, "--flaky names a majority"),
         ("--flaky 2 --transfers 1", 12, "--transfers ends"),
         ("--flaky 2 --change 1,2", 12, "--change ends"),
     ] {
@@ -202,16 +167,9 @@ fn a_leader_that_may_rightly_go_gets_the_verdict_of_release_3_and_a_note() {
 }
 
 #[test]
-fn the_builder_and_the_explorer_accept_the_settings_of_release_3() {
+fn the_builder_refuses_a_setting_without_effect() {
     let two = || ClusterCheck::new().voters(2);
     let check = two().set("quorum", 2).set("election-quorum", 2).set("commit-quorum", 1);
-    let outcome = check.run().unwrap();
-    outcome.assert_holds();
-    assert!(outcome.to_string().contains("Note: --quorum has no effect"), "{outcome}");
-    assert!(two().set("instant-writes", false).set("late-votes", false).actor_model().is_ok());
-
-    let line = "explore --voters 2 --actors --no-late-votes --export -";
-    let output = quorate_model(&Vec::from_iter(line.split(' ')));
-    let text = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && text.contains("Note: --no-late-votes"), "{text}");
+    assert_eq!(check.run().unwrap_err().setting(), "quorum");
+    assert_eq!(two().set("late-votes", false).actor_model().unwrap_err().setting(), "late-votes");
 }

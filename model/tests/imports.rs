@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_spec::property::Claim;
 use serde_json::Value;
 
 use crate::common::{quorate_model, refusal};
@@ -38,6 +39,32 @@ fn is_expression(value: &Value) -> bool {
         "#set" | "#tup" | "#map" => fields.len() == 1 && all(value),
         _ => !name.starts_with('#') && is_expression(value),
     })
+}
+
+#[test]
+fn a_reopened_run_expects_the_claim_that_it_was_saved_with() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.json");
+    let assert_same_claim = |saved: &Value| {
+        let served = &imported(&file)["served"];
+        assert_eq!(served["mutant"], saved["served"]["mutant"]);
+        assert_eq!(served["claim"], saved["served"]["claim"]);
+    };
+
+    // Several claims are false at the end of each run.
+    for cluster in ["election-two", "--voters 2 --actors"] {
+        for claim in ["ElectionSafety", "Refines"] {
+            let line = format!("explore {cluster} --mutant HalfIsAQuorum --claim {claim}");
+            assert_same_claim(&read(&export(&line, &file)));
+        }
+    }
+
+    // The page also saves a run that ends before its claim fails.
+    let mut saved = read(&export("explore single --mutant CountsOldVotes --steps 0", &file));
+    saved["served"]["mutant"]["claim"] = "Refines".into();
+    saved["served"]["mutant"]["says"] = Claim::Refines.entry().sentence.into();
+    std::fs::write(&file, saved.to_string()).unwrap();
+    assert_same_claim(&saved);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_checker::slices::custom::SETTINGS;
 
-use crate::common::checked;
+use crate::common::{checked, has_no_violation};
 
 const IN_CLUSTER_LINE: &str = "it is a number of the cluster, which the line `Cluster` prints";
 const PROTOCOL: &str = "it chooses the protocol that is checked, and leaves out no run of it";
@@ -48,7 +48,7 @@ const NOT_PRINTED: &[(&str, &str)] = &[
 /// The settings that the limits of this check name.
 fn limited_settings(flags: &str) -> BTreeSet<String> {
     let (code, report, text) = checked(flags);
-    assert_eq!(code, 0, "{text}");
+    assert!(has_no_violation(code, &text), "{text}");
 
     let limits = report["cluster"]["limits"].as_array().unwrap();
     let setting_of = |limit: &serde_json::Value| {

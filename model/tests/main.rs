@@ -44,6 +44,7 @@ mod old_numbers;
 mod old_rules;
 mod one_server;
 mod own_cluster;
+mod passes;
 mod progress;
 mod proof;
 mod quotient;

@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
+use quorate_checker::ClusterCheck;
+use quorate_checker::cluster::Ending;
 use quorate_checker::slices::custom::{ClusterSettings, SETTINGS};
 use quorate_checker::slices::{self, named};
 use quorate_checker::state_space::slice::Slice;
 use serde_json::Value;
 
-use crate::common::{quorate_model, refusal};
+use crate::common::{has_no_violation, quorate_model, refusal};
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
@@ -52,12 +54,9 @@ fn the_file_of_a_slice_has_the_states_of_that_slice() {
             _ => line,
         });
         for text in [uncommented.collect::<Vec<_>>().join("\n"), text.clone()] {
-            let (code, report, _) = check(&format!("--file {}", file(folder.path(), text)));
-            assert_eq!(
-                (code, report["states"].as_u64()),
-                (0, named(name).unwrap().pinned),
-                "{name}"
-            );
+            let (code, report, told) = check(&format!("--file {}", file(folder.path(), text)));
+            assert!(has_no_violation(code, &told), "{name}: {told}");
+            assert_eq!(report["states"].as_u64(), named(name).unwrap().pinned, "{name}");
         }
     }
 }
@@ -141,9 +140,6 @@ fn flexible_quorums_are_safe_exactly_if_they_overlap() {
         verdict("--election-quorum 1 --commit-quorum 3"),
         (12, Some("ElectionSafety".into()))
     );
-    // One term is too few to lose an entry, so the result warns.
-    let (code, _, text) = check("--voters 3 --commit-quorum 1 --terms 1");
-    assert!(code == 0 && text.contains("Warning: n0 n1 can elect a leader, while n2"), "{text}");
     let claims = |line| check(line).1["claims"].clone();
     assert_eq!(claims("--terms 1 --quorum 2"), claims("--terms 1"), "2 of 3 is a majority");
 }
@@ -163,10 +159,10 @@ fn reductions_change_no_verdict_under_other_quorums() {
 
 #[test]
 fn a_limit_names_the_steps_within_which_nothing_fails() {
-    let broken = "--voters 4 --quorum 2";
+    let broken = "--voters 4 --mutant HalfIsAQuorum --only ElectionSafety";
     let steps = check(broken).1["steps"].as_u64().unwrap();
-    let (code, report, _) = check(&format!("{broken} --max-steps {}", steps - 1));
-    assert_eq!((code, &report["verdict"]), (0, &"BOUNDED".into()));
+    let (code, report, text) = check(&format!("{broken} --max-steps {}", steps - 1));
+    assert!(has_no_violation(code, &text) && report["verdict"] == "BOUNDED", "{text}");
     assert_eq!(report["checked_steps"], steps - 1);
     assert_eq!(check(&format!("{broken} --max-steps {steps}")).0, 12);
 
@@ -186,11 +182,13 @@ fn a_limit_names_the_steps_within_which_nothing_fails() {
 
 #[test]
 fn a_check_that_reaches_a_limit_never_passes() {
-    let mut limits = vec![("--time-limit 0", "time"), ("--simulate --time-limit 0", "time")];
-    limits.extend(cfg!(target_os = "linux").then_some(("--memory-limit 1", "memory")));
-    for (option, limit) in limits {
+    if cfg!(target_os = "linux") {
+        let outcome = ClusterCheck::new().memory_limit(1).run().unwrap();
+        assert_eq!(outcome.details().1, Ending::Limit("memory"), "{outcome}");
+    }
+    for option in ["--time-limit 0", "--simulate --time-limit 0"] {
         let (code, report, _) = check(&format!("--voters 3 {option}"));
-        assert_eq!((code, report["limit"].as_str()), (3, Some(limit)), "{option}");
+        assert_eq!((code, report["limit"].as_str()), (3, Some("time")), "{option}");
         assert!(report["checked_steps"].is_null(), "{report}");
     }
 }
@@ -207,9 +205,10 @@ fn a_simulation_repeats_with_any_threads_and_shortens_its_run() {
     assert_ne!(first, simulate("--only ElectionSafety --seed 1"));
     // Each of two leaders needs a timeout, two pre-votes and two votes.
     assert_eq!(first.1, 10);
-    let (code, report, _) =
+    let (code, report, text) =
         check("--voters 5 --crashes 1 --change 0,1,2 --lease --simulate --runs 5");
-    assert_eq!((code, &report["verdict"], &report["runs"]), (0, &"SIMULATED".into(), &5.into()));
+    assert!(has_no_violation(code, &text), "{text}");
+    assert_eq!((&report["verdict"], &report["runs"]), (&"SIMULATED".into(), &5.into()));
 }
 
 #[test]

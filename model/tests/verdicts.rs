@@ -14,7 +14,7 @@ use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 use serde_json::Value;
 
-use crate::common::checked;
+use crate::common::{checked, has_no_violation};
 
 const UNSAFE_LEASE: &str = "--led --terms 1 --lease --lease-ticks 3";
 
@@ -48,7 +48,7 @@ fn an_unsafe_lease_without_an_election_gets_a_warning_in_every_mode() {
     for line in lines.into_iter().chain([format!("--file {}", file.display())]) {
         let (code, report, text) = checked(&line);
         let said = "Warning: no election happened, so no lease met a rival leader. --terms 2 makes";
-        assert!(code == 0 && text.contains(said) && text.contains("is too long"), "{line}: {text}");
+        assert!(code == 3 && text.contains(said) && text.contains("is too long"), "{line}: {text}");
         let review = review(&report);
         assert_eq!(review["warnings"][0]["flag"], "--terms 2", "{line}");
         assert!(strings(&review["not_at_stake"]).contains(&"LeaseExclusive"), "{line}");
@@ -95,7 +95,12 @@ fn the_flag_of_each_warning_makes_its_event_happen() {
         let flags =
             warning.and_then(|it| it["flag"].as_str()).unwrap_or_else(|| panic!("{line}: {text}"));
         let (next, _, text) = checked(&with(line, flags));
-        assert!((code, next) == (0, 0) && !text.contains(says), "{line} with {flags}: {text}");
+        assert!(code == 3 && !text.contains(says), "{line} with {flags}: {text}");
+        assert_eq!(
+            next,
+            if text.contains("No pass:") { 3 } else { 0 },
+            "{line} with {flags}: {text}"
+        );
     }
 }
 
@@ -121,7 +126,7 @@ fn a_bound_or_a_short_simulation_says_what_it_has_not_reached() {
         let (code, report, _) = checked(&format!("--voters 3 {limit}"));
         assert_eq!(
             (code, &report["cluster"]["warnings"][0]["flag"]),
-            (0, &flag.into()),
+            (3, &flag.into()),
             "{report}"
         );
         assert!(strings(&report["cluster"]["happened"]).is_empty(), "{report}");
@@ -156,7 +161,7 @@ fn a_mutant_that_changed_nothing_names_a_slice_that_catches_it() {
         let line = format!("{line} --mutant CountsOldVotes");
         let (code, report, text) = checked(&line);
         assert!(
-            code == 0
+            code == 3
                 && text.contains("never made a difference")
                 && text.contains("election-async"),
             "{text}"
@@ -194,8 +199,10 @@ fn in_seeded_clusters_every_pass_of_a_mutant_without_new_states_says_so() {
             format!("{} {} {} --no-forget-votes", pick(&starts), pick(&extras), pick(&claims));
         let settings = ClusterSettings::parse(&line).unwrap();
         // Some mutants have no end of states.
-        let check =
-            ClusterCheck::of(settings.clone(), Some(*mutation)).threads(1).max_states(10_000);
+        let check = ClusterCheck::of(settings.clone(), Some(*mutation))
+            .trust_guesses()
+            .threads(1)
+            .max_states(10_000);
         let Some(outcome) = check.run().ok().filter(|it| it.holds()) else { continue };
         // With reads and without that reduction, the sound rules have no end of states either.
         let search = Search { limit: outcome.states() as usize + 1, ..Search::default() };
@@ -298,7 +305,7 @@ fn no_claim_fails_where_its_sentence_is_true() {
         ),
     ] {
         let (code, _, text) = checked(line);
-        assert_eq!(code, 0, "{line}: {text}");
+        assert!(has_no_violation(code, &text), "{line}: {text}");
     }
 }
 
@@ -394,7 +401,7 @@ fn a_transfer_that_cut_links_prevent_is_no_violation() {
     ] {
         let (code, _, text) =
             checked(&format!("--led --transfers 1 --only TransferProgress {cluster}"));
-        assert!(code == 0 && text.contains("EXHAUSTED"), "{cluster}: {text}");
+        assert!(has_no_violation(code, &text) && text.contains("EXHAUSTED"), "{cluster}: {text}");
     }
 }
 

@@ -6,6 +6,7 @@ const at = (id) => document.getElementById(id);
 const answers = new Map();
 let view = {served: null, path: [], at: 0, next: [], refused: [], svg: ''};
 let latest = 0;
+let instance = null;
 
 /** Creates an element with text or children. Text is never interpreted as markup. */
 function make(tag, className, ...children) {
@@ -21,6 +22,13 @@ function following(indices) {
   const address = '/quorate/.states' + indices.map((index) => '/' + index).join('');
   if (!answers.has(address)) answers.set(address, ask(address));
   return answers.get(address);
+}
+
+/** Forgets the states of an earlier start of the program, which may have had another model. */
+async function forgetOtherInstance() {
+  const present = await (await fetch('/quorate/.instance')).text();
+  if (present !== instance) answers.clear();
+  instance = present;
 }
 
 /** Requests all states of a known path at once, because one request after the other would be
@@ -63,14 +71,27 @@ function linkTo(path, selected) {
   const asked = new URLSearchParams({slice: served.slice});
   if (served.kind !== 'slice') asked.set('kind', served.kind);
   if (served.mutant) asked.set('mutant', served.mutant.name);
-  asked.set('state', path[path.length - 1].state.fingerprint);
   if (selected < path.length - 1) asked.set('at', selected);
+  asked.set('state', path[path.length - 1].state.fingerprint);
   return '#/steps/' + path.map((item) => item.index).join('/') + '?' + asked;
 }
 
 const name = (kind, slice, mutant) =>
   (kind === 'actors' ? 'the actors of ' : '') + (kind === 'trace' ? 'trace ' : 'slice ') + slice +
   (mutant ? ' with mutant ' + mutant : kind === 'trace' ? '' : ' under the sound rules');
+
+/** Whether the link has lost its end. Each link to a step ends with the fingerprint of its state. */
+function isCutShort({indices, asked}, {fingerprint}) {
+  const isBareStart = indices.length <= 1 && asked.size === 0;
+  return !isBareStart && (asked.get('state') ?? '').length < fingerprint.length;
+}
+
+/** Why the page cannot follow this link at all, or null. */
+function objection(link, start) {
+  if (!link.known) return 'This link is not valid, or is incomplete. You see the start.';
+  if (isCutShort(link, start)) return 'This link is incomplete: copy all of it again. You see the start.';
+  return misfit(link.asked, start.served);
+}
 
 /** Why this link does not match what is being explored, or null. */
 function misfit(asked, served) {
@@ -93,12 +114,14 @@ function misfit(asked, served) {
 async function load() {
   const mine = ++latest;
   try {
+    await forgetOtherInstance();
     const {steps: starts} = await following([]);
     const {trace, sources} = starts[0].state.served;
     if (!location.hash) history.replaceState(null, '', trace || '#/steps/0');
-    const {known, indices, asked} = parse(location.hash);
+    const link = parse(location.hash);
+    const {indices, asked} = link;
     const named = starts[indices[0]] || starts[0];
-    let complaint = known ? misfit(asked, named.state.served) : 'This link is not valid. You see the start.';
+    let complaint = objection(link, named.state);
     const fits = complaint === null;
     const start = fits ? named : starts[0];
     const served = {...start.state.served, sources};
@@ -138,7 +161,11 @@ async function load() {
     if (list) (at(list).querySelector('[aria-current], #next a') || at(list)).focus();
   } catch (error) {
     pending = null;
-    if (mine === latest) complain('The Explorer does not answer (' + error.message + '). Start it again, then reload this page.');
+    if (mine !== latest) return;
+    // A request that fails gives a TypeError, and so does a mistake in this script.
+    const isStopped = await forgetOtherInstance().then(() => false, () => true);
+    complain(isStopped ? 'The Explorer does not answer. Start quorate-model explore again, then reload this page.' :
+      'This step cannot be shown (' + error.message + '). See the output of quorate-model.');
   }
 }
 
@@ -305,7 +332,12 @@ function download(name, type, text) {
   setTimeout(() => URL.revokeObjectURL(link.href), 1000);
 }
 
-const fileName = () => [view.served.slice, view.served.mutant && view.served.mutant.name].filter(Boolean).join('-').replace(/[^\w.-]/g, '_');
+/** A name that a shell takes as a file, although the name of a cluster begins with a flag. */
+function fileName() {
+  const {slice, mutant} = view.served;
+  const words = (slice + ' ' + (mutant ? mutant.name : '')).split(/\W+/).filter(Boolean);
+  return words.join('-') || 'run';
+}
 
 /** The steps with everything that is shown about them, in the format of `explore --export`. */
 function exported() {

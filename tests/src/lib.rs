@@ -2,6 +2,8 @@
 
 #[cfg(unix)]
 mod page;
+mod switch;
 
 #[cfg(unix)]
 pub use page::{PATIENCE, Page, axe};
+pub use switch::Switch;

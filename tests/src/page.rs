@@ -107,10 +107,15 @@ impl Page {
 
     /// Opens the link in a fresh page, and waits until the page shows something.
     pub async fn visit(&self, link: &str) {
+        self.go(link).await;
+        self.ready().await;
+    }
+
+    /// Opens the link in a fresh page.
+    pub async fn go(&self, link: &str) {
         // The browser would not reload an address that differs only in its hash.
         self.driver.goto("about:blank").await.expect("the empty page opens");
         self.driver.goto(link).await.expect("the page opens");
-        self.ready().await;
     }
 
     /// Follows a link within the page, without loading the page again.
@@ -132,6 +137,29 @@ impl Page {
             assert!(start.elapsed() < PATIENCE, "never: {condition}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+    }
+
+    /// Waits until the page's message has these words, and asserts that the message is in view.
+    pub async fn says(&self, words: &str) {
+        let message = "document.querySelector('#message:not([hidden])')?.textContent";
+        self.until(&format!("{message}?.includes({words:?})")).await;
+        assert!(self.has_in_view("#message").await, "{words:?} is out of view");
+    }
+
+    /// Asserts that the page has no message.
+    pub async fn says_nothing(&self) {
+        let is_hidden = self.evaluate("document.getElementById('message').hidden").await;
+        assert_eq!(is_hidden, true, "{}", self.text("#message").await);
+    }
+
+    /// Whether the first element that matches this selector begins in the window, and nothing covers it there.
+    pub async fn has_in_view(&self, selector: &str) -> bool {
+        let script = format!(
+            "(() => {{ const it = document.querySelector({selector:?}); \
+             const {{ left, top }} = it.getBoundingClientRect(); \
+             return it.contains(document.elementFromPoint(left + 12, top + 12)); }})()"
+        );
+        self.evaluate(&script).await == true
     }
 
     /// Records every value of this expression from now on in the page, as `recorded`. A value may be gone

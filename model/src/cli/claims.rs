@@ -17,6 +17,9 @@ use super::{
     number_of_threads, text, threads,
 };
 
+pub(super) const RESULTS: &str = "model/results.json";
+pub(super) const DEEP: &str = "model/deep.json";
+
 #[derive(clap::Args)]
 pub(super) struct Arguments {
     /// The claims to explain: the actor model's result, the code, the bounds, and commands to try
@@ -31,16 +34,16 @@ pub(super) struct Arguments {
     #[arg(long, conflicts_with = "names")]
     page: bool,
     /// The claims ledger; `-` writes it to standard output
-    #[arg(long, value_name = "FILE", default_value = "CLAIMS.md")]
+    #[arg(long, value_name = "FILE", default_value = "CLAIMS.md", conflicts_with = "names")]
     file: PathBuf,
     /// The results of the default slices, which this command writes too
-    #[arg(long, value_name = "FILE", default_value = "model/results.json")]
+    #[arg(long, value_name = "FILE", default_value = RESULTS)]
     results: PathBuf,
     /// The results of the deep slices, which `check --deep --record` writes
-    #[arg(long, value_name = "FILE", default_value = "model/deep.json")]
+    #[arg(long, value_name = "FILE", default_value = DEEP)]
     deep: PathBuf,
     /// The number of checker threads (default: one for each core)
-    #[arg(long, value_name = "N", value_parser = number_of_threads)]
+    #[arg(long, value_name = "N", value_parser = number_of_threads, conflicts_with_all = ["names", "page"])]
     threads: Option<usize>,
 }
 
@@ -165,10 +168,14 @@ fn print_actor_model(name: &str, claim: Claim) {
 /// The results in the files. Outside of the repository, those that the program was built with.
 fn record_of(arguments: &Arguments) -> Result<Record, Usage> {
     let Record { results, deep } = Record::built_in();
-    let load_or = |path: &Path, built_in| if path.exists() { load(path) } else { Ok(built_in) };
+    let load_or = |path: &Path, default: &str, built_in| match path.exists() {
+        true => load(path),
+        false if path == Path::new(default) => Ok(built_in),
+        false => Err(Usage(format!("{} does not exist: choose another file", path.display()))),
+    };
     Ok(Record {
-        results: load_or(&arguments.results, results)?,
-        deep: load_or(&arguments.deep, deep)?,
+        results: load_or(&arguments.results, RESULTS, results)?,
+        deep: load_or(&arguments.deep, DEEP, deep)?,
     })
 }
 

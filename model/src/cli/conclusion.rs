@@ -53,11 +53,8 @@ pub(super) fn conclude(checked: &[SliceResult], mutation: Option<Mutation>, took
         say_folded!("{} {complaint}", run.slice.name);
 
         let is_incomplete = run.verdict() == Verdict::Incomplete;
-        if is_incomplete
-            && run.violations.is_empty()
-            && let Some(steps) = run.checked
-        {
-            say!("  no violation within {}", counted(steps, "step"));
+        if is_incomplete {
+            say_folded!("  {}", reach(run));
         }
         if let Some(error) = &run.error {
             say_folded!("  {error}");
@@ -70,6 +67,19 @@ pub(super) fn conclude(checked: &[SliceResult], mutation: Option<Mutation>, took
         print_expected_violations(checked, mutation);
     }
     code
+}
+
+/// How deep an incomplete search has got.
+fn reach(run: &SliceResult) -> String {
+    let kind = if run.violations.is_empty() { "violation" } else { "other violation" };
+    match (run.checked, run.longest_run) {
+        (Some(steps), _) => format!("no {kind} within {}", counted(steps, "step")),
+        (None, Some(steps)) => format!(
+            "Stateright searches depth-first, so it has completed no depth. Its longest run had {}",
+            counted(steps, "step")
+        ),
+        (None, None) => "no depth was checked completely".to_owned(),
+    }
 }
 
 fn print_totals(checked: &[SliceResult], took: Duration) {

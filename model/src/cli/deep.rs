@@ -1,27 +1,31 @@
 //! Records the results of `quorate-model check --deep --record FILE`. Each result is saved as soon
 //! as its slice is finished.
 
+use std::io;
 use std::path::Path;
 
 use quorate_checker::search::check::SliceResult;
 use quorate_checker::state_space::slice::Slice;
 use quorate_model::ledger::results::{RecordedResult, ResultFile};
 
-use super::Usage;
+use super::{Usage, cannot_write, writable};
 
 /// A record that grows with each expected result.
 pub(super) struct DeepRecorder<'a> {
     path: &'a Path,
     record: ResultFile,
+    /// The result of the last attempt to save the record.
+    saved: io::Result<()>,
 }
 
 impl<'a> DeepRecorder<'a> {
     /// Reads the existing results.
     pub(super) fn open(path: &'a Path) -> Result<DeepRecorder<'a>, Usage> {
+        writable(&Some(path.to_owned()))?;
         let record = ResultFile::load(path).map_err(|error| {
             Usage(format!("cannot read {}: {error}; choose another --record file", path.display()))
         })?;
-        Ok(DeepRecorder { path, record })
+        Ok(DeepRecorder { path, record, saved: Ok(()) })
     }
 
     /// The deep slices without a result. Prints how many of them already have one.
@@ -41,8 +45,11 @@ impl<'a> DeepRecorder<'a> {
             return;
         }
         self.record.take(RecordedResult::of(run));
-        if let Err(error) = self.record.save(self.path) {
-            eprintln!("quorate-model: cannot write {}: {error}", self.path.display());
-        }
+        self.saved = self.record.save(self.path);
+    }
+
+    /// Fails if the file lacks a result.
+    pub(super) fn finish(self) -> Result<(), Usage> {
+        self.saved.map_err(|error| cannot_write(self.path, &error))
     }
 }

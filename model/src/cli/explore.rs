@@ -8,23 +8,28 @@ use quorate_checker::links::pattern::Pattern;
 use quorate_checker::links::run::check as check_pattern;
 use quorate_checker::links::story::stories;
 use quorate_checker::links::table::columns;
+use quorate_checker::search::resources::Resources;
 use quorate_checker::state_space::model::SliceModel;
 use quorate_lab::simulation::{SimulationTrace, run_as_in};
 use quorate_model::explorer::{
-    Imported, ImportedRoute, Page, SavedWalk, SliceWalk, TraceWalk, ViolationStory, choose, import,
+    ActorWalk, Imported, ImportedRoute, Page, SavedWalk, SliceWalk, TraceWalk, ViolationStory,
+    choose, import,
 };
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::quorums::QuorumSizes;
 
-use super::cluster::ClusterArguments;
+use super::cluster::{ClusterArguments, SearchMeans};
 use super::one_server::{self, OneServerQuestion};
 use super::question::{Question, searched};
 use super::show::{
-    Destination, ONLY_COUNTEREXAMPLES, answer, finish, introduce, is_itf, is_scenario, write,
+    Destination, ONLY_COUNTEREXAMPLES, answer, finish, introduce, is_itf, is_scenario,
+    nothing_to_export, write,
 };
 use super::traces::ClaimRoute;
 use super::{AS_DECLARED, Usage, claim_named, counted, input, links, mutation_named, slice_named};
+
+const DEFAULT_ADDRESS: &str = "127.0.0.1:3000";
 
 /// A page that opens at the start waits for no larger search.
 const DISRUPTION_STATES: usize = 200_000;
@@ -59,13 +64,24 @@ pub(super) struct Arguments {
     #[arg(long, conflicts_with = "export")]
     stateright: bool,
     /// The address to listen on; port 0 selects any free port
-    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:3000")]
+    #[arg(long, value_name = "IP:PORT", default_value = DEFAULT_ADDRESS)]
     address: String,
     /// Allow an address that other machines can reach; they can then read and control the Explorer
-    #[arg(long)]
+    #[arg(long, conflicts_with = "export")]
     allow_remote: bool,
+    /// Keep the search of your own cluster below this much memory, such as 512MiB or 8GiB (default:
+    /// three quarters of the available memory)
+    #[arg(long, value_name = "SIZE", value_parser = super::resources::size)]
+    memory: Option<u64>,
     #[command(flatten)]
     cluster: ClusterArguments,
+}
+
+impl Arguments {
+    /// Whether an option was given that only a search has.
+    fn steers_search(&self) -> bool {
+        self.cluster.steers_search() || self.memory.is_some()
+    }
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
@@ -79,6 +95,11 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let cluster = &arguments.cluster;
     let steps = arguments.steps.as_deref();
     let limited = cluster.has_limits() || cluster.time_limit.is_some();
+    if arguments.steers_search() && steps.is_some() {
+        let why =
+            "--steps names the run, so nothing is searched: leave out the limits and --threads";
+        return Err(Usage(why.to_owned()));
+    }
 
     if let Some(name) = arguments.slice.as_deref().filter(|name| one_server::is_named(name)) {
         let question = OneServerQuestion { mutation, claim, time_limit: cluster.time_limit };
@@ -87,9 +108,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
 
     if (cluster.describes() || limited) && arguments.with.is_none() {
         return open_cluster(
-            Question { slice: None, mutation, claim, steps, release: None },
+            Question { slice: None, mutation, claim, steps, ..Question::default() },
             arguments,
         );
+    }
+
+    if cluster.threads.is_some() || arguments.memory.is_some() {
+        let why = "--threads and --memory apply to the search of your own cluster: leave them out";
+        return Err(Usage(why.to_owned()));
     }
 
     if arguments.slice.is_none() && (claim.is_some() || steps.is_some()) {
@@ -117,7 +143,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     // Only the direct model has scenarios.
     let direct = to.export.is_some_and(is_scenario) && steps.is_none();
     let actors = cluster.wants_actors() || slice.is_some_and(|slice| slice.actors && !direct);
-    answer(&Question { slice, mutation, claim, steps, release: None }, actors, &to)
+    answer(&Question { slice, mutation, claim, steps, ..Question::default() }, actors, &to)
 }
 
 fn open_one_server(
@@ -128,6 +154,8 @@ fn open_one_server(
     let Arguments { cluster, steps, .. } = arguments;
     one_server::refuse(&[
         ("the settings and limits", cluster.describes() || cluster.has_limits()),
+        ("--threads", cluster.threads.is_some()),
+        ("--memory", arguments.memory.is_some()),
         ("--actors", cluster.wants_actors()),
         ("--with", arguments.with.is_some()),
         (one_server::SCENARIO, arguments.export.as_deref().is_some_and(is_scenario)),
@@ -153,16 +181,13 @@ fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8,
     let to = destination(arguments)?;
     let suspects_violation =
         mutation.is_some() || cluster.names_claims() || slice.quorums != QuorumSizes::MAJORITIES;
-    let searches = suspects_violation
-        || given.has_limits()
-        || given.time_limit.is_some()
-        || to.export.is_some();
+    let searches = suspects_violation || arguments.steers_search() || to.export.is_some();
     question.slice = Some(slice);
     if slice.actors {
         given.validate_for_stateright()?;
     }
 
-    if question.steps.is_some() || slice.actors || !searches {
+    if question.steps.is_some() || !searches {
         cluster.print_notes();
         if question.steps.is_none()
             && let Some(second) = cluster.disruption(question.mutation)
@@ -172,27 +197,34 @@ fn open_cluster(mut question: Question<'_>, arguments: &Arguments) -> Result<u8,
         return answer(&question, slice.actors, &to);
     }
 
-    let outcome = given.search(&cluster, question.mutation)?;
+    let means = SearchMeans {
+        threads: super::threads(given.threads),
+        resources: Resources { memory: arguments.memory, ..Resources::default() },
+        trusts_guesses: false,
+    };
+    let outcome = given.search(&cluster, question.mutation, means)?;
     introduce(question.mutation);
     say_folded!("{outcome}\n");
-    let Some(violation) = outcome.violation() else {
+    let Some(found) = outcome.violation().and_then(|it| ClaimRoute::found(it, question.mutation))
+    else {
         if let Some(file) = to.export {
-            return Err(Usage(format!(
-                "there is no violation, so {} is not written",
-                file.display()
-            )));
+            return Err(nothing_to_export(file));
         }
         say!("\nThere is no violation to show, so the Explorer opens at the start.");
-        return finish(vec![SliceWalk::of(slice, question.mutation)], &[], "The start", &to);
+        let actors = ActorWalk::of(&slice, question.mutation).filter(|_| slice.actors);
+        return match actors {
+            Some(walk) => finish(vec![walk], &[], "The start", &to),
+            None => finish(vec![SliceWalk::of(slice, question.mutation)], &[], "The start", &to),
+        };
     };
 
     let question = Question {
-        slice: Some(violation.slice()),
-        claim: violation.claim(),
-        steps: Some(violation.route()),
+        slice: Some(found.slice),
+        claim: Some(found.claim),
+        steps: Some(found.route),
         ..question
     };
-    answer(&question, false, &Destination { is_printed: true, ..to })
+    answer(&question, slice.actors, &Destination { is_printed: true, ..to })
 }
 
 /// Searches for a disruption, and prints the verdict. The pages of the cluster do not show that claim.
@@ -279,10 +311,7 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
         (arguments.slice.is_some(), "the slice"),
         (arguments.mutant.is_some(), "--mutant"),
         (arguments.cluster.wants_actors(), "--actors"),
-        (
-            arguments.cluster.describes() || arguments.cluster.has_limits(),
-            "the settings and limits",
-        ),
+        (arguments.cluster.describes() || arguments.steers_search(), "the settings and limits"),
     ];
     let others: Vec<_> = others.iter().filter(|(given, _)| *given).map(|(_, what)| *what).collect();
     if !others.is_empty() {
@@ -295,6 +324,10 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
     let text = input::text_of(file)?;
     if let Some(story) = ViolationStory::of_file(&text) {
         let story = story.map_err(|error| Usage(format!("{shown}: {error}")))?;
+        if arguments.stateright || arguments.allow_remote || arguments.address != DEFAULT_ADDRESS {
+            let advice = "leave out --stateright, --address and --allow-remote";
+            return Err(Usage(format!("{shown} is a node's step, which has no page: {advice}")));
+        }
         return explain(&story, arguments.export.as_deref());
     }
 
@@ -310,6 +343,7 @@ fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8
             slice,
             mutation,
             claim,
+            expected,
             actors,
             route,
             release,
@@ -318,8 +352,14 @@ fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8
             if let Some(remark) = remark {
                 say_folded!("{remark}");
             }
-            let question =
-                Question { slice: Some(*slice), mutation, claim, steps: Some(&route), release };
+            let question = Question {
+                slice: Some(*slice),
+                mutation,
+                claim,
+                expected,
+                steps: Some(&route),
+                release,
+            };
             answer(&question, actors, to)
         }
         Imported::Saved(run) => {

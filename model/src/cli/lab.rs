@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use quorate_lab::scenes::{SCENES, SceneSetup};
+use quorate_lab::scenes::SCENES;
 use quorate_model::explorer::{choose, url};
 use quorate_model::lab::{bind, save};
 
-use super::{AS_DECLARED, Usage, unknown};
+use super::{AS_DECLARED, Usage, suggestion};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -21,7 +21,7 @@ pub(super) struct Arguments {
     allow_remote: bool,
     /// Write the pages to this folder instead, for any web host; the scenes then run as WebAssembly, which needs
     /// `rustup target add wasm32-wasip1`
-    #[arg(long, value_name = "FOLDER", conflicts_with_all = ["scene", "address"])]
+    #[arg(long, value_name = "FOLDER", conflicts_with_all = ["scene", "address", "allow_remote"])]
     site: Option<PathBuf>,
 }
 
@@ -38,9 +38,13 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     let known: Vec<&str> = SCENES.iter().map(|scene| scene.id).chain(["audit"]).collect();
     let scene = SCENES.iter().find(|scene| scene.id == name);
     let (title, hash) = match scene {
-        Some(scene) => (scene.title, SceneSetup::of(scene).address()),
+        Some(scene) => (scene.title, format!("scene={name}")),
         None if name == "audit" => ("Audit", name.to_owned()),
-        None => return Err(unknown("scene", name, &known)),
+        None => {
+            let hint = suggestion(name, &known);
+            let known = known.join(", ");
+            return Err(Usage(format!("no scene is named {name}: {hint}choose from {known}")));
+        }
     };
 
     let chosen = choose(&arguments.address, arguments.allow_remote);

@@ -18,7 +18,7 @@ pub(super) struct Arguments {
     /// Show only this slice, with its bounds and the flags that describe it
     name: Option<String>,
     /// Print the slice as a file for `check --file`. Without a name, print the default cluster
-    #[arg(long)]
+    #[arg(long, conflicts_with = "verbose")]
     toml: bool,
     /// Also print the bounds of each slice, the real bugs behind each mutant, and the bugs without
     /// a mutant

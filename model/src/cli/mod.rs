@@ -64,15 +64,15 @@ use text::{folded, grouped, spinner, table};
 const AS_DECLARED: u8 = 0;
 /// The arguments are invalid, and nothing ran.
 const USAGE: u8 = 2;
-/// A check was interrupted or hit a limit, so it proves nothing.
+/// A check was interrupted, hit a limit, or has a warning or a doubt. So it is no pass.
 const INCOMPLETE: u8 = 3;
 /// An unexpected result: a violated claim, another number of states, or a surviving mutant.
 const VIOLATED: u8 = 12;
 
 const EXIT_CODES: &str = "Exit codes:
-  0    every result is as expected
+  0    all that was asked for was checked, with the expected result
   2    the arguments are wrong, and nothing ran
-  3    a check was interrupted or hit a limit
+  3    no pass: a check was interrupted, hit a limit, or has a warning or a doubt
   12   a result is unexpected, --strict has met a warning, or CLAIMS.md is out of date
   130  Ctrl-C stopped explore or lab
   141  the program that read the output has ended";
@@ -194,12 +194,6 @@ impl Usage {
         eprintln!("quorate-model: {}", self.0);
         ExitCode::from(USAGE)
     }
-}
-
-/// Names an option that a release has accepted, although it has no effect. A note changes no exit code.
-fn note(text: &str) {
-    // Standard output may belong to a document, or to the parent of a worker.
-    eprintln!("{}", folded(&format!("Note: {text}")));
 }
 
 /// Prints why a command line is invalid, in one line. Help and version are printed unchanged.

@@ -25,6 +25,8 @@ pub(super) struct Question<'a> {
     pub(super) slice: Option<Slice>,
     pub(super) mutation: Option<Mutation>,
     pub(super) claim: Option<Claim>,
+    /// The claim that a saved run was about. Unlike `claim`, it need not fail.
+    pub(super) expected: Option<Claim>,
     pub(super) steps: Option<&'a [usize]>,
     /// The release under whose rules the steps are replayed. A search never has one.
     pub(super) release: Option<Release>,
@@ -81,12 +83,24 @@ impl Question<'_> {
         found.map(Answer::Violation).ok_or_else(|| self.nothing_fails(&slices, is_whole))
     }
 
-    fn along(&self, walk: SliceWalk, wanted: ClaimSet, route: &[usize]) -> Result<Answer, Usage> {
+    fn along(
+        &self,
+        mut walk: SliceWalk,
+        wanted: ClaimSet,
+        route: &[usize],
+    ) -> Result<Answer, Usage> {
         let trace = Trace::follow(route, &walk.initials(), |state| walk.steps(state));
         let trace = trace.map_err(no_such_step)?;
-        if !walk.model().false_claims(trace.end()).intersection(wanted).is_empty() {
-            let found = Counterexample::along(walk, wanted, trace);
-            return Ok(Answer::Violation(found.expect("a wanted claim is false")));
+        let shown = self.shown_among(walk.model().false_claims(trace.end()).intersection(wanted));
+        if !shown.is_empty() {
+            let mut found = Counterexample::along(walk, shown, trace).expect("a claim is false");
+            if let Some(claim) = self.expected {
+                found.walk.expect(claim);
+            }
+            return Ok(Answer::Violation(found));
+        }
+        if let Some(claim) = self.expected {
+            walk.expect(claim);
         }
 
         // Up to release 4, this claim also failed where cut links prevented a transfer.
@@ -110,8 +124,14 @@ impl Question<'_> {
             let mut walk = walk(&family[0])?;
             let wanted = self.wanted(&family[0])?;
             let trace = walk.follow(route).map_err(no_such_step)?;
-            walk.show(&trace, wanted);
-            let claim = walk.broken(&trace, wanted);
+            let broken = walk.model().raft.false_claims(&walk.cluster(trace.end()));
+            let shown = self.shown_among(broken.intersection(wanted));
+            walk.show(&trace, shown);
+            if let Some(claim) = self.expected {
+                walk.expect(claim);
+            }
+
+            let claim = walk.broken(&trace, shown);
             if claim.is_none() {
                 self.expects_no_violation()?;
             }
@@ -150,7 +170,13 @@ impl Question<'_> {
         Ok((walk(&family[0])?, None))
     }
 
-    fn is_search(&self) -> bool {
+    /// The false claims of which the page shows the first. The expected claim takes precedence.
+    fn shown_among(&self, broken: ClaimSet) -> ClaimSet {
+        let expected = broken.intersection(ClaimSet::of(self.expected.as_slice()));
+        if expected.is_empty() { broken } else { expected }
+    }
+
+    pub(super) fn is_search(&self) -> bool {
         self.mutation.is_some() || self.claim.is_some()
     }
 
@@ -203,8 +229,9 @@ impl Question<'_> {
     }
 }
 
-/// No search with fewer guesses follows the search for a trace. With actors, it even guesses despite the flags.
-const MAY_HIDE: &str = "A reduction may hide a violation from this search";
+/// No search with fewer guesses follows the search for a trace.
+const MAY_HIDE: &str =
+    "A reduction may hide a violation from this search, but `check` gives a verdict";
 
 const OUTDATED: &str =
     "they may belong to other rules or bounds; run `check` again, or leave out --steps";

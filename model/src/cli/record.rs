@@ -12,15 +12,13 @@ use quorate_model::ledger;
 use quorate_model::ledger::results::{Record, RecordedResult};
 
 use super::catalogue_run::CatalogueRun;
-use super::claims::{load, refused};
+use super::claims::{DEEP, RESULTS, load, refused};
 use super::{
     AS_DECLARED, Usage, VIOLATED, grouped, mutants, number_of_threads, one_server, slice_named,
     threads,
 };
 
 const COUNTS: &str = "model/checker/counts.txt";
-const RESULTS: &str = "model/results.json";
-const DEEP: &str = "model/deep.json";
 const COUNTEREXAMPLES: &str = "model/counterexamples.txt";
 const LEDGER: &str = "CLAIMS.md";
 /// The pages that quote the counts of slices.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_checker::search::resources::{MOST_WORKERS, Resources, SearchError};
 use quorate_checker::state_space::slice::Slice;
 
-use super::{Usage, note};
+use super::Usage;
 
 /// The checker cannot start with less.
 const LEAST_MEMORY: u64 = 64 << 20;
@@ -17,7 +17,7 @@ const LEAST_MEMORY: u64 = 64 << 20;
 pub(super) struct ResourceArguments {
     /// Keep each process below this much memory, such as 512MiB or 8GiB, and use the disk for the
     /// rest (default: three quarters of the available memory)
-    #[arg(long, value_name = "SIZE", value_parser = size, conflicts_with = "memory_limit")]
+    #[arg(long, value_name = "SIZE", value_parser = size)]
     pub(super) memory: Option<u64>,
     /// Save the search in this directory before each depth. The same command continues from there
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["simulate", "stateright"])]
@@ -44,7 +44,7 @@ pub(super) struct ResourceArguments {
 /// The options that only a single process has.
 const ALONE: [&str; 5] = ["simulate", "stateright", "record", "all", "deep"];
 
-fn size(text: &str) -> Result<u64, String> {
+pub(super) fn size(text: &str) -> Result<u64, String> {
     let bytes = quorate_checker::search::usable_memory::parse_size(text);
     bytes.filter(|bytes| *bytes >= LEAST_MEMORY).ok_or_else(|| {
         format!(
@@ -92,10 +92,12 @@ impl ResourceArguments {
         Ok(true)
     }
 
-    pub(super) fn note_unused(&self) {
+    pub(super) fn validate_worker_timeout(&self) -> Result<(), Usage> {
         if self.worker_timeout.is_some() && self.processes.is_none() && self.hosts.is_none() {
-            note("--worker-timeout has no effect without --processes or --hosts.");
+            let why = "--worker-timeout has no effect without --processes or --hosts: leave it out";
+            return Err(Usage(why.to_owned()));
         }
+        Ok(())
     }
 
     /// Refuses a file that the children of `--processes` could not read again.

@@ -43,9 +43,6 @@ impl Rows {
             format!("{:.1}", run.seconds),
         ]);
 
-        if run.slice.is_custom() && run.slice.guesses() && run.verdict() == Verdict::Exhausted {
-            say!("   no violation in any reachable state, unless a reduction hides one");
-        }
         if self.verbose {
             say_folded!("   {}\n   {}", run.slice.bounds(), details(run));
         } else if run.slice.is_custom() {

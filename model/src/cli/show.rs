@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_checker::search::narrate;
 use quorate_model::explorer::{
-    Counterexample, OneServerWalk, Page, Walk, actions_of, clean_up_at_the_end, export, itf, link,
+    Counterexample, OneServerWalk, Page, Walk, actions_of, exit_at_signal, export, itf, link,
     recorded_walk, serve_all, stateright_link, with_tours,
 };
 use quorate_testbed::rules::mutants::Mutation;
@@ -50,7 +50,7 @@ pub(super) fn export_route(
         mutation,
         claim: Some(claim),
         steps: Some(route),
-        release: None,
+        ..Question::default()
     };
     answer(&question, slice.actors, &Destination::file(path)).map(|_| ())
 }
@@ -82,6 +82,9 @@ pub(super) fn answer(question: &Question<'_>, actors: bool, to: &Destination) ->
 
     let (walk, run) = question.of_actors()?;
     let Some((run, claim)) = run else {
+        if let Some(file) = to.export.filter(|_| question.is_search()) {
+            return Err(nothing_to_export(file));
+        }
         return open(if mutation.is_none() { with_tours(walk) } else { vec![walk] }, to);
     };
     let Some(claim) = claim else {
@@ -111,6 +114,11 @@ impl Destination<'_> {
     fn for_replay(&self, release: Option<Release>) -> Destination<'_> {
         let Some(release) = release else { return Destination { ..*self } };
         say_folded!("{}\n", release.note());
+        if self.page == Page::Stateright {
+            say!(
+                "Stateright's page has only today's rules, so this run opens on Quorate's page.\n"
+            );
+        }
         Destination { page: Page::Quorate, ..*self }
     }
 
@@ -132,6 +140,10 @@ impl Destination<'_> {
             say!("{}\n", folded(trace));
         }
     }
+}
+
+pub(super) fn nothing_to_export(file: &Path) -> Usage {
+    Usage(format!("the search has found no violation, so {} is not written", file.display()))
 }
 
 pub(super) fn introduce(mutation: Option<Mutation>) {
@@ -181,7 +193,7 @@ fn serve<W: Walk>(
     end: &str,
     to: &Destination,
 ) -> Result<u8, Usage> {
-    clean_up_at_the_end();
+    exit_at_signal();
     match to.page {
         Page::Quorate => say!("{end} in the Explorer: {}", link(&walks[0], to.at, actions)),
         Page::Stateright => {

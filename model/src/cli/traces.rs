@@ -51,7 +51,7 @@ impl<'a> ClaimRoute<'a> {
             slice: found.slice(),
             mutation,
             claim: found.claim()?,
-            route: found.route(),
+            route: found.route()?,
         })
     }
 

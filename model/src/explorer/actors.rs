@@ -71,7 +71,7 @@ impl ActorWalk {
 
     /// Looks for the shortest trace to a state in which one of these claims is false, and keeps the link.
     pub fn find_counterexample(&mut self, wanted: ClaimSet) -> Option<ActorTrace> {
-        let trace = shortest(&self.model, wanted, TRACE_LIMIT)?;
+        let trace = shortest(&self.model, self.reduced, wanted, TRACE_LIMIT)?;
         self.show(&trace, wanted);
         Some(trace)
     }
@@ -92,12 +92,17 @@ impl ActorWalk {
 
     /// Begins where this run begins, and keeps the link to its end.
     pub fn show(&mut self, trace: &ActorTrace, wanted: ClaimSet) {
-        if let Some((mutation, claim)) = self.mutation.zip(self.broken(trace, wanted)) {
-            self.header.mutant = Some(MutantView::of(mutation, claim));
+        if let Some(claim) = self.broken(trace, wanted) {
+            self.expect(claim);
         }
         self.header.claim = self.broken(trace, wanted).map(Claim::name);
         self.initial = trace.initial.clone();
         self.header.trace = link::hash(self, &self.header, &trace.actions());
+    }
+
+    /// Makes this the claim that the page expects the mutant to break.
+    pub fn expect(&mut self, claim: Claim) {
+        self.header.mutant = self.mutation.map(|mutation| MutantView::of(mutation, claim));
     }
 
     /// Makes this walk the tour at a position, with this title.

@@ -93,7 +93,7 @@ impl<W: Walk> Explored<W> {
 
     /// The model of these walks. Each has a first state of its own, and links begin with its position.
     #[must_use]
-    pub fn of_all(walks: Vec<W>) -> Explored<W> {
+    pub(crate) fn of_all(walks: Vec<W>) -> Explored<W> {
         Explored { walks: walks.into_iter().map(Arc::new).collect(), cache: Mutex::default() }
     }
 

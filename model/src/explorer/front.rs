@@ -69,7 +69,10 @@ fn answer<W: Walk>(mut browser: &TcpStream, routes: &Routes<W>, remote: bool) ->
 }
 
 fn respond(mut browser: &TcpStream, status: &str, kind: &str, body: &str) -> io::Result<()> {
-    let headers = format!("Content-Type: {kind}; charset=utf-8\r\nContent-Length: {}", body.len());
+    let headers = format!(
+        "Content-Type: {kind}; charset=utf-8\r\nContent-Length: {}\r\nCache-Control: no-store",
+        body.len()
+    );
     browser.write_all(
         format!("HTTP/1.1 {status}\r\n{headers}\r\nConnection: close\r\n\r\n{body}").as_bytes(),
     )

@@ -9,7 +9,7 @@ use quorate_checker::search::shortest::Trace;
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
 use quorate_spec::property::Claim;
-use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::rules::mutants::{Mutation, claim_named};
 use quorate_testbed::rules::released::{Release, corrected};
 use serde_json::Value;
 
@@ -47,6 +47,8 @@ pub struct ImportedRoute {
     pub mutation: Option<Mutation>,
     /// The claim that the path breaks, if the file names it.
     pub claim: Option<Claim>,
+    /// The claim that the exported page was about. The path may end before that claim fails.
+    pub expected: Option<Claim>,
     /// Whether the path belongs to the actor model.
     pub actors: bool,
     /// The path, as `explore --steps` takes it.
@@ -134,6 +136,10 @@ fn read_export(file: &Value) -> Result<Imported, String> {
         slice,
         mutation,
         claim: None,
+        expected: served["claim"]
+            .as_str()
+            .or(served["mutant"]["claim"].as_str())
+            .and_then(claim_named),
         actors,
         route,
         release,
@@ -209,6 +215,7 @@ fn scenario(text: &str) -> Result<ImportedRoute, String> {
         slice: slice.into(),
         mutation,
         claim,
+        expected: None,
         actors: false,
         route,
         release,

@@ -79,8 +79,7 @@ pub use link::{follow, hash};
 pub use one_server::OneServerWalk;
 pub use path::PathState;
 pub(crate) use path::json;
-#[allow(deprecated)]
-pub use process::{clean_up, clean_up_at_the_end};
+pub use process::exit_at_signal;
 pub use quorate_spec::property::entry::guard_sentence as meaning;
 pub use recorded::{ReplayError, replay, tell};
 pub use replays::{DatedRoute, recorded_walk};

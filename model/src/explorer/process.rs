@@ -26,12 +26,8 @@ pub(super) fn avoid_ui_folder() -> io::Result<()> {
     Err(io::Error::other("no folder without `ui` can be entered"))
 }
 
-/// Ends the process with the code 130 at Ctrl-C, SIGTERM or SIGHUP. No file is left to remove.
-pub fn clean_up_at_the_end() {
+/// Ends the process with the code 130 at Ctrl-C, SIGTERM or SIGHUP.
+pub fn exit_at_signal() {
     // Without the handler, the signal itself ends the process.
     let _ = ctrlc::set_handler(|| process::exit(INTERRUPTED));
 }
-
-/// Does nothing.
-#[deprecated(note = "the Explorer creates no files")]
-pub fn clean_up() {}

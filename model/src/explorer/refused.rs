@@ -102,7 +102,11 @@ impl Trial {
 
     /// What the protocol refuses when this message arrives.
     #[must_use]
-    pub fn of_message(&self, state: &State, envelope: Interned<Envelope>) -> Vec<RefusedView> {
+    pub(crate) fn of_message(
+        &self,
+        state: &State,
+        envelope: Interned<Envelope>,
+    ) -> Vec<RefusedView> {
         let node = &state.server(envelope.to).node;
         let what = format!("from n{}: {}", envelope.from, message(&envelope));
         self.try_input(node, &what, Input::Receive((*envelope).clone()))

@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::SystemTime;
 
 use quorate_testbed::server::narrate::joined;
 
@@ -41,11 +42,15 @@ pub(super) struct Routes<W> {
     /// Stateright's page, from its first request on. It has the first walk's model.
     stock: OnceLock<Option<Box<dyn StockPage<W>>>>,
     home: Page,
+    /// Differs after each start of the program. An open page then knows that its states are outdated.
+    instance: String,
 }
 
 impl<W: Walk> Routes<W> {
     pub(super) fn new(walks: Vec<Arc<W>>, own: SocketAddr, home: Page) -> Routes<W> {
-        Routes { walks, own, stock: OnceLock::new(), home }
+        let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let instance = started.as_nanos().to_string();
+        Routes { walks, own, stock: OnceLock::new(), home, instance }
     }
 
     pub(super) fn of<'a>(&'a self, path: &'a str) -> Route<'a> {
@@ -66,6 +71,7 @@ impl<W: Walk> Routes<W> {
                 let path = steps.and_then(|steps| self.stock_path(&steps)).unwrap_or(vec![0]);
                 Route::Redirect(format!("/stateright/#/steps/{}", joined(path, "/")))
             }
+            (Page::Quorate, None) if path == ".instance" => Route::Json(self.instance.clone()),
             (Page::Quorate, None) => match page::FILES.iter().find(|(name, ..)| *name == path) {
                 Some((_, kind, content)) => Route::File(kind, content),
                 None => Route::Relay(self.own, path),
@@ -105,7 +111,7 @@ impl<W: Walk> Routes<W> {
         let server = page.server()?;
         Some(match path {
             "" => Route::Edit(server, path, "text/html", Box::new(with_link)),
-            "app.js" => Route::Edit(server, path, "text/javascript", Box::new(relative)),
+            "app.js" => Route::Edit(server, path, "text/javascript", Box::new(adapted)),
             "app.css" => Route::Edit(server, path, "text/css", Box::new(styled)),
             ".status" => Route::Edit(server, path, "application/json", Box::new(completed)),
             _ => Route::Relay(server, path),
@@ -121,7 +127,8 @@ fn with_link(page: &str) -> String {
     page.replacen(links, &format!("{links}{link}"), 1).replacen(r#"href="/""#, r#"href=".""#, 1)
 }
 
-/// Stateright's script, so that it also works below `/stateright/`.
-fn relative(script: &str) -> String {
-    script.replace("fetch(`/.", "fetch(`.").replace("fetch('/.", "fetch('.")
+/// Stateright's script, so that it also works below `/stateright/`, and shows its errors.
+fn adapted(script: &str) -> String {
+    let relative = script.replace("fetch(`/.", "fetch(`.").replace("fetch('/.", "fetch('.");
+    relative + include_str!("../../ui/stock.js")
 }

@@ -61,7 +61,7 @@ impl Counterexample {
 
     /// Searches the walk's slice for the shortest trace that violates one of these claims.
     #[must_use]
-    pub fn of_any(walk: SliceWalk, wanted: ClaimSet) -> Option<Counterexample> {
+    pub(crate) fn of_any(walk: SliceWalk, wanted: ClaimSet) -> Option<Counterexample> {
         let trace = shortest_of(&walk.model, wanted, TRACE_LIMIT).1?;
         Counterexample::along(walk, wanted, trace)
     }
@@ -70,7 +70,7 @@ impl Counterexample {
     #[must_use]
     pub fn along(mut walk: SliceWalk, wanted: ClaimSet, trace: Trace) -> Option<Counterexample> {
         let claim = walk.model.false_claims(trace.end()).intersection(wanted).iter().next()?;
-        walk.header.mutant = walk.mutation.map(|mutation| MutantView::of(mutation, claim));
+        walk.expect(claim);
         walk.header.claim = Some(claim.name());
         walk.initial = trace.initial.clone();
         walk.header.trace = link::hash(&walk, &walk.header, &trace.actions());
@@ -119,6 +119,11 @@ impl SliceWalk {
     #[must_use]
     pub fn starting_at(self, initial: State) -> SliceWalk {
         SliceWalk { initial, ..self }
+    }
+
+    /// Makes this the claim that the page expects the mutant to break.
+    pub fn expect(&mut self, claim: Claim) {
+        self.header.mutant = self.mutation.map(|mutation| MutantView::of(mutation, claim));
     }
 
     /// The slice's model.

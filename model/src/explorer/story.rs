@@ -62,7 +62,7 @@ impl StepEvent {
 
     /// The message that arrives in the event, if there is one.
     #[must_use]
-    pub fn arriving(&self) -> Option<Interned<Envelope>> {
+    pub(crate) fn arriving(&self) -> Option<Interned<Envelope>> {
         match self {
             StepEvent::Arrives(envelope) | StepEvent::Passes(envelope) => Some(*envelope),
             StepEvent::At(..)

@@ -31,11 +31,12 @@ macro_rules! embedded {
 }
 
 /// The files that are embedded in this program.
-const EMBEDDED: [(&str, &str, &str); 15] = embedded! {
+const EMBEDDED: [(&str, &str, &str); 16] = embedded! {
     "index.html" HTML;
     "lab.css" CSS;
     "rooms.css" CSS;
     "app.js" SCRIPT;
+    "address.js" SCRIPT;
     "dom.js" SCRIPT;
     "engine.js" SCRIPT;
     "stage.js" SCRIPT;
@@ -82,9 +83,16 @@ pub(super) fn counterexample(path: &str) -> Option<PageFile> {
 /// If the engine cannot be built, or a file cannot be written.
 pub fn save(folder: &Path) -> io::Result<()> {
     let engine = engine()?;
-    fs::create_dir_all(folder.join("break"))?;
-    fs::write(folder.join("quorate-lab.wasm"), engine)?;
+    save_pages(folder)?;
+    fs::write(folder.join("quorate-lab.wasm"), engine)
+}
 
+/// Writes all files but the engine, which runs the scenes.
+///
+/// # Errors
+/// If a file cannot be written.
+pub fn save_pages(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder.join("break"))?;
     let names = breaks().map(|mutation| format!("break/{}.json", mutation.name()));
     let counterexamples = names.filter_map(|path| counterexample(&path));
     for file in files().into_iter().chain(counterexamples) {

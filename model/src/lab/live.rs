@@ -4,10 +4,12 @@ use std::sync::{Mutex, TryLockError};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use quorate_checker::search::check::{CheckOptions, check};
+use quorate_checker::search::check::{CheckOptions, SliceResult, Verdict, check};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
+use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::claim_named;
+use quorate_testbed::server::narrate::{counted, grouped};
 use serde::Serialize;
 
 /// Larger slices would keep the person waiting.
@@ -24,6 +26,8 @@ struct LiveResult {
     slice: &'static str,
     bounds: String,
     verdict: String,
+    /// The verdict in words.
+    sentence: String,
     /// Whether the result is the expected one.
     expected: bool,
     states: u64,
@@ -74,13 +78,34 @@ pub(super) fn check_again(asked: &str) -> Result<String, String> {
 
     let result = LiveResult {
         slice: slice.name,
-        bounds: slice.bounds(),
+        bounds: slice.bounds_in_words(),
         verdict: claim.map_or(run.verdict(), |claim| run.verdict_on(claim)).to_string(),
+        sentence: sentence(&run, claim),
         expected: run.complaint().is_none(),
         states: run.unique,
         seconds: run.seconds,
     };
     Ok(serde_json::to_string(&result).expect("the keys are strings"))
+}
+
+/// What the run says about this claim, or about all claims of its slice.
+fn sentence(run: &SliceResult, claim: Option<Claim>) -> String {
+    let name = run.slice.name;
+    let subject = claim.map_or("Every claim", Claim::name);
+    let states = counted(grouped(run.unique), "state");
+
+    let verdict = match claim.map_or(run.verdict(), |claim| run.verdict_on(claim)) {
+        Verdict::Exhausted => format!("{subject} holds in all {states} of {name}."),
+        Verdict::Bounded(steps) => {
+            format!("{subject} holds within {} of {name}.", counted(steps, "step"))
+        }
+        Verdict::Violated(claim) => format!("{claim} fails in {name}."),
+        Verdict::Incomplete => format!("The check has stopped after {states}, and proves nothing."),
+    };
+    match run.complaint() {
+        None => verdict,
+        Some(complaint) => format!("{verdict} This is NOT AS EXPECTED: {name} {complaint}."),
+    }
 }
 
 #[cfg(test)]

@@ -13,6 +13,6 @@ mod live;
 mod stage;
 mod web;
 
-pub use files::{PageFile, files, save};
+pub use files::{PageFile, files, save, save_pages};
 pub use stage::{Break, breaks, recorded};
 pub use web::{Bound, bind};

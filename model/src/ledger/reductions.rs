@@ -22,7 +22,7 @@ pub(super) fn section() -> String {
 
 A *reduction* treats several states as one. An **exact** one loses no run, if the code obeys a law that is tested.
 A **guess** assumes what no server will use again, so a bug that does use it can pass. A **restriction** leaves runs out.
-*With fewer guesses* means with `--no-drop-dead-messages --no-forget-votes`, which leaves two narrow guesses on. [Your own cluster](docs/check/results.md#the-search-with-fewer-guesses) is searched again in that way, but a named slice is not.
+*With fewer guesses* means with `--no-drop-dead-messages --no-forget-votes`, which leaves two narrow guesses on. [Your own cluster](docs/check/results.md#the-search-with-fewer-guesses) is searched again in that way, but a named slice only with a mutant.
 The list is about slices, and adds to [their bounds](#assumptions). The checks of [one server](docs/audit/one-server.md) and of [cut links](model/checker/src/links/quotient.rs) have reductions of their own.
 
 Three tests cover several rows. `.ci/long reductions` runs the last two.

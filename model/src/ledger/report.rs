@@ -99,6 +99,8 @@ pub struct SliceRow {
     unique_states: u64,
     generated_states: u64,
     depth: Option<usize>,
+    checked_steps: Option<usize>,
+    longest_run: Option<usize>,
     seconds: f64,
     peak_memory: Option<u64>,
     /// An upper bound, because it counts the whole process's peak memory.
@@ -180,6 +182,8 @@ impl From<&SliceResult> for SliceRow {
             unique_states: checked.unique,
             generated_states: checked.generated,
             depth: checked.depth,
+            checked_steps: checked.checked,
+            longest_run: checked.longest_run,
             seconds: checked.seconds,
             peak_memory: checked.peak_memory,
             bytes_per_state: checked.peak_memory.map(|peak| peak as f64 / checked.unique as f64),

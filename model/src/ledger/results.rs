@@ -43,6 +43,12 @@ impl Record {
         let deep = include_str!("../../deep.json");
         Record { results: read(results), deep: read(deep) }
     }
+
+    /// Whether the specification or the model has changed since all regular slices were recorded.
+    #[must_use]
+    pub fn is_of_other_code(&self) -> bool {
+        self.results.results.iter().any(|it| it.specification != SPECIFICATION || it.model != MODEL)
+    }
 }
 
 /// The recorded result of a slice.

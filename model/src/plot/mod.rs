@@ -22,10 +22,10 @@ pub struct Figure {
 pub type PlotError = DrawingAreaErrorKind<io::Error>;
 
 /// The number of runs behind each point in the figures about elections.
-pub const ELECTIONS: usize = 1_000;
+pub(crate) const ELECTIONS: usize = 1_000;
 
 /// The number of commits behind each point in the figure about latency.
-pub const COMMITS: usize = 4_000;
+pub(crate) const COMMITS: usize = 4_000;
 
 /// Measures and draws all figures.
 ///

@@ -32,6 +32,14 @@ pub(crate) fn checked(line: &str) -> (i32, serde_json::Value, String) {
     (output.status.code().unwrap(), report, Vec::from_iter(text.split_whitespace()).join(" "))
 }
 
+/// Whether a check has ended without a violation, and with exit code 3 exactly if it has a warning or a doubt.
+pub(crate) fn has_no_violation(code: i32, text: &str) -> bool {
+    let has_ended = ["EXHAUSTED", "BOUNDED", "SIMULATED"].iter().any(|it| text.contains(it));
+    let has_caveat =
+        text.contains("Warning:") || text.contains("A reduction may hide a violation.");
+    has_ended && code == if has_caveat { 3 } else { 0 }
+}
+
 /// If another program has the default port, `explore` would report that first.
 fn on_any_port<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
     let has_destination = arguments.contains(&"--address") || arguments.contains(&"--export");

@@ -107,12 +107,12 @@ fn workers_refuse_another_slice_and_all_learn_of_a_failure() {
 }
 
 #[test]
-fn only_the_first_worker_searches_again_with_fewer_guesses() {
+fn each_worker_searches_again_with_fewer_guesses() {
     let settings = ClusterSettings::parse("--voters 2 --led --lease --late-messages 1").unwrap();
     let cluster = ClusterCheck::of(settings, Some(Mutation::VotesInsidePromise));
     let outcomes = team(2, |_, resources| cluster.clone().resources(resources).run().unwrap());
 
-    assert!(outcomes[0].violation().is_some(), "{}", outcomes[0]);
-    assert!(outcomes[1].reduction_may_hide_violation(), "{}", outcomes[1]);
-    assert!(outcomes[1].to_string().contains("Only worker 0"), "{}", outcomes[1]);
+    for outcome in outcomes {
+        assert!(outcome.violation().is_some(), "{outcome}");
+    }
 }

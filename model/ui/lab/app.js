@@ -1,51 +1,57 @@
 // Opens the room that the address names, and handles what all rooms share: colours, help, "Why?" and
 // the keys.
 
+import { unsealed } from "./address.js";
 import { openAudit } from "./audit.js";
-import { byId, calm, data, el, marked, say } from "./dom.js";
+import { byId, calm, data, el, forgetData, marked, notify, say } from "./dom.js";
 import { shapes } from "./panels.js";
 import { Stage } from "./stage.js";
 
 const stage = new Stage({ why });
 let turn = 0;
 
-// Shows what the address describes.
+// Shows what the address describes. With `keep`, the address is a change of the run on the stage.
 async function open(options = {}) {
   const mine = ++turn;
-  const hash = location.hash.slice(1) || "scene=prologue";
-  const query = new URLSearchParams(hash);
-  const room = query.has("audit") ? "audit" : query.has("break") ? "break" : query.get("scene") === "own" ? "sandbox" : "learn";
+  const current = () => mine === turn;
   document.body.dataset.ready = "false";
   document.body.dataset.failed = "false";
+  stage.addressBar.adopt();
+  notify();
+  try {
+    await openRoom(unsealed(location.hash) || "scene=prologue", { ...options, current });
+  } catch (error) {
+    if (!current()) return;
+    if (options.keep && stage.run) stage.undo(error.message);
+    else fail(error.message);
+  }
+  if (current()) document.body.dataset.ready = "true";
+}
+
+async function openRoom(hash, options) {
+  const query = new URLSearchParams(hash);
+  const room = query.has("audit") ? "audit" : query.has("break") ? "break" : query.get("scene") === "own" ? "sandbox" : "learn";
   document.body.dataset.room = room;
-  byId("message").hidden = true;
   document.querySelectorAll("#rooms a").forEach((link) => {
     const here = link.dataset.room === (room === "break" ? "audit" : room);
     if (here) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   });
-  try {
-    await showScenes(room, query.get("scene") || "prologue");
-    if (room === "audit") {
-      stage.leave();
-      await openAudit(query.get("audit"));
-    } else {
-      byId("audit").hidden = true;
-      if (!await stage.open(hash, room, { ...options, current: () => mine === turn })) return;
-    }
-  } catch (error) {
-    if (mine !== turn) return;
-    fail(error.message);
+  await showScenes(room, query.get("scene") || "prologue");
+  if (!options.current()) return;
+  if (room === "audit") {
+    stage.leave();
+    await openAudit(query.get("audit"), options.current);
+  } else {
+    byId("audit").hidden = true;
+    await stage.open(hash, room, options);
   }
-  if (mine === turn) document.body.dataset.ready = "true";
 }
 
 function fail(text) {
   stage.leave();
   byId("audit").hidden = true;
-  byId("message").replaceChildren(el("h1", {}, "This link cannot be opened."), text, " ",
-    el("a", { href: "#scene=prologue" }, "Open the first scene"));
-  byId("message").hidden = false;
+  notify(el("h1", {}, "This link cannot be opened."), text, " ", el("a", { href: "#scene=prologue" }, "Open the first scene"));
   document.body.dataset.failed = "true";
 }
 
@@ -63,6 +69,7 @@ async function showScenes(room, scene) {
 
 // Opens the function of the specification that decided an event, with the claims that check it.
 async function why(note) {
+  forgetData();
   const [sources, { claims, mutants }] = await Promise.all([data("sources.json"), data("catalogue.json")]);
   const source = sources[note.why];
   const says = (claim) => claims.find((it) => it.name === claim).says;
@@ -143,8 +150,12 @@ byId("help-button").addEventListener("click", () => byId("help").showModal());
 addEventListener("hashchange", () => {
   document.querySelectorAll("dialog[open]").forEach((dialog) => dialog.close());
   scrollTo(0, 0);
+  forgetData();
   open();
 });
+// "Why?" and the panels load their data later, and nobody waits for them.
+addEventListener("unhandledrejection", (event) => notify(event.reason.message));
+byId("unloaded").remove();
 stage.reload = (options) => open(options);
 setTheme(theme());
 document.documentElement.dataset.calm = calm();

@@ -1,7 +1,7 @@
 // The audit room: what is not claimed, then every claim with its verdict, its bounds, and the real bugs
 // that it catches. Each bug can be watched on the stage.
 
-import { byId, data, el, grouped, marked, origin } from "./dom.js";
+import { byId, data, el, marked, origin } from "./dom.js";
 import { check, live } from "./engine.js";
 
 // Counterexamples of real bugs that are easy to follow.
@@ -11,18 +11,23 @@ const FIRST = {
   LeaseFromAnswer: "A deposed leader still answers reads",
 };
 
-export async function openAudit(name) {
-  const { claims, mutants, not_claimed: not } = await data("catalogue.json");
+// The catalogue that the room shows, as text.
+let built = null;
+
+export async function openAudit(name, current) {
+  const catalogue = await data("catalogue.json");
+  if (!current()) return;
   const room = byId("audit");
-  if (!room.dataset.built) {
-    room.dataset.built = "true";
-    room.replaceChildren(...build(claims, mutants, not));
-  }
+  const text = JSON.stringify(catalogue);
+  if (built !== text) room.replaceChildren(...build(catalogue.claims, catalogue.mutants, catalogue.not_claimed));
+  built = text;
   room.hidden = false;
   document.title = "Audit: Quorate lab";
   const chosen = name && byId(`claim-${name}`);
-  if (name && !chosen) throw new Error(`There is no claim ${name}.`);
+  if (name && !chosen) throw new Error(`There is no claim "${name}". Is the link incomplete? The audit lists all claims.`);
   if (chosen) {
+    byId("find").value = "";
+    filter("");
     chosen.open = true;
     chosen.scrollIntoView({ block: "start" });
     chosen.querySelector("summary").focus({ preventScroll: true });
@@ -75,8 +80,8 @@ function again(slice, claim) {
     button.disabled = true;
     result.textContent = "The checker visits every state…";
     try {
-      const { verdict, states, seconds, expected, bounds } = await check(`${slice}/${claim}`);
-      result.textContent = `${verdict}: ${grouped(states)} states in ${seconds.toFixed(1)} s, ${expected ? "as expected" : "NOT AS EXPECTED"}. ${bounds}.`;
+      const { sentence, seconds, bounds } = await check(`${slice}/${claim}`);
+      result.replaceChildren(el("b", {}, sentence), ` The check took ${seconds.toFixed(1)} s. Its bounds: ${bounds}.`);
     } catch (error) {
       result.textContent = error.message;
     }

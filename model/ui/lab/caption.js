@@ -1,6 +1,6 @@
 // Shows one caption at a time, next to the server that it is about.
 
-import { el, marked, narrow } from "./dom.js";
+import { CRAMPED, el, marked } from "./dom.js";
 
 export class Caption {
   // `ring` knows the free space beside each server.
@@ -40,8 +40,8 @@ export class Caption {
     const wished = free.side === "above" ? free.y * scale - high : free.side === "below" ? free.y * scale : free.y * scale - high / 2;
     const top = Math.max(0, Math.min((free.bottom ?? this.ring.height) * scale - high, wished));
     style.top = `${top}px`;
-    // On a phone, the caption stands below the picture. Elsewhere the labels of messages avoid it.
-    this.ring.caption = narrow() ? null
+    // In a narrow window, the caption stands below the picture. Elsewhere the labels of messages avoid it.
+    this.ring.caption = CRAMPED.matches ? null
       : { x: free.left + free.width / 2, y: (top + high / 2) / scale, width: free.width, height: high / scale };
     // The point of the caption shows to the server.
     const point = free.side === "above" || free.side === "below" ? (free.x - free.left) * scale : free.y * scale - top;

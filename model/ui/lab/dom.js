@@ -43,6 +43,8 @@ export function sayMarked(node, text) {
 export const seconds = (micros) => `${(Math.round(micros / 1e4) / 100).toFixed(2)} s`;
 
 export const narrow = () => matchMedia("(max-width: 699px)").matches;
+// Matches where a cluster has no room for a caption beside its servers.
+export const CRAMPED = matchMedia("(max-width: 1099px)");
 export const calm = () => matchMedia("(prefers-reduced-motion: reduce)").matches;
 
 export const name = (server) => `n${server}`;
@@ -54,8 +56,6 @@ export function origin(bugs) {
   const real = places.some((it) => !/^(thesis|rule|operator) /.test(it));
   return `${real ? "Seen in" : "Source:"} ${places.join(", ")}`;
 }
-
-export const grouped = (number) => number.toLocaleString("en-US");
 
 // The index of the last element at or before this time, in a list that is sorted by `key`; -1 if
 // there is none.
@@ -69,18 +69,36 @@ export function indexAt(list, time, key = "at") {
   return low - 1;
 }
 
-// A file of the data, loaded once.
+// Shows a message above the page, or none without parts.
+export function notify(...parts) {
+  byId("message").replaceChildren(...parts);
+  byId("message").hidden = parts.length === 0;
+}
+
+// The reply to a request. If there is none, the error says what to do.
+export async function request(path) {
+  try {
+    return await fetch(path);
+  } catch {
+    throw new Error("The lab does not answer. Start quorate-model lab again, or check your network. Then reload this page.");
+  }
+}
+
+// A file of the data, loaded once for each address.
 const files = new Map();
-export function data(file) {
+export function data(file, missing = `The file ${file} is missing.`) {
   if (!files.has(file)) {
-    files.set(file, fetch(file).then((reply) => {
-      if (!reply.ok) throw new Error(`The file ${file} is missing.`);
+    files.set(file, request(file).then((reply) => {
+      if (!reply.ok) throw new Error(missing);
       return reply.json();
     }));
     files.get(file).catch(() => files.delete(file));
   }
   return files.get(file);
 }
+
+// The lab may have been started again, with other rules and results.
+export const forgetData = () => files.clear();
 
 const ICONS = {
   play: "M6 4l13 8l-13 8z", pause: "M6 4h4v16h-4zM14 4h4v16h-4z", first: "M5 4h3v16h-3zM20 4v16l-11 -8z",

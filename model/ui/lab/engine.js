@@ -1,6 +1,8 @@
 // Asks the server on this machine for runs. The static pages have another file of this name, which
 // runs the same code as WebAssembly.
 
+import { request } from "./dom.js";
+
 // Whether a server can check slices again.
 export const live = true;
 
@@ -15,12 +17,7 @@ export async function check(slice) {
 }
 
 async function ask(path) {
-  let reply;
-  try {
-    reply = await fetch(path);
-  } catch {
-    throw new Error("The lab does not answer. Start quorate-model lab again, then reload this page.");
-  }
+  const reply = await request(path);
   const text = await reply.text();
   if (!reply.ok) throw new Error(text);
   return text;

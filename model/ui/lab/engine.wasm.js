@@ -1,13 +1,18 @@
 // Runs the scenes in this page: the program `quorate-lab`, compiled to WebAssembly. The program gets
 // the address as its argument, and writes the run to its standard output.
 
+import { request } from "./dom.js";
+
 // Checking a slice again needs a server.
 export const live = false;
 
-const program = fetch("quorate-lab.wasm").then(async (reply) => {
-  if (!reply.ok) throw new Error("The file quorate-lab.wasm is missing.");
+let program = null;
+
+async function compile() {
+  const reply = await request("quorate-lab.wasm");
+  if (!reply.ok) throw new Error("The file quorate-lab.wasm is missing. Copy the whole site to its host again.");
   return WebAssembly.compile(await reply.arrayBuffer());
-});
+}
 
 // The run at this address as text, or an error with a sentence for the person.
 export async function answer(query) {
@@ -64,7 +69,8 @@ async function run(words, files) {
       throw new Exit(code);
     },
   };
-  const instance = await WebAssembly.instantiate(await program, { wasi_snapshot_preview1: system });
+  program ??= await compile();
+  const instance = await WebAssembly.instantiate(program, { wasi_snapshot_preview1: system });
   memory = instance.exports.memory;
   try {
     instance.exports._start();

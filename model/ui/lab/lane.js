@@ -1,7 +1,7 @@
 // Shows a lane: its picture with a caption, its counters and its logs.
 
 import { Caption } from "./caption.js";
-import { el, indexAt, name, narrow, say, seconds } from "./dom.js";
+import { CRAMPED, el, indexAt, name, say, seconds } from "./dom.js";
 import { Ring, role } from "./ring.js";
 
 // The available counters: a label, the value at a time, and the limit above which the value is a
@@ -36,7 +36,7 @@ const SHOWN = {
 // The broken claims whose damage clients notice. One of them stands for all.
 const WORST = ["StateMachineSafety", "LinearizableRead", "ElectionSafety"];
 // The maximum number of log entries that are shown.
-const cellsShown = () => (narrow() ? 10 : 14);
+const cellsShown = () => (CRAMPED.matches ? 10 : 14);
 
 const count = (list, time) => indexAt(list, time) + 1;
 const answered = (lane, time) => lane.reads.filter((it) => it.answered !== null && it.answered <= time);

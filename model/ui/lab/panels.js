@@ -1,7 +1,7 @@
 // What stands beside and below the clusters: the controls of a scene, the settings of the sandbox, and
 // the broken rule of a counterexample.
 
-import { byId, data, el, indexAt, marked, name, origin, say, seconds } from "./dom.js";
+import { byId, data, el, indexAt, name, origin, say, seconds } from "./dom.js";
 
 const SHAPES = [
   ["⬡", "A leader. The coloured area holds the servers that answer it. It is grey if they are no majority."],

@@ -1,7 +1,7 @@
 // Draws the servers of a lane in a ring, with their links and the messages under way. Everything in
 // the picture can be clicked.
 
-import { calm, indexAt, name, narrow, svg } from "./dom.js";
+import { CRAMPED, calm, indexAt, name, svg } from "./dom.js";
 
 const NODE = 27;
 // The distance between the two directions of a link.
@@ -61,8 +61,8 @@ export class Ring {
     this.links = this.buildLinks();
     const [x, y] = this.free();
     this.reader = svg("text", { class: "reader", x, y });
-    // On a phone, the captions stand below the picture, so it needs no space at its sides.
-    const side = narrow() ? Math.min(...places.map((place) => place[0])) - 74 : 0;
+    // In a narrow window, the captions stand below the picture, so it needs no space at its sides.
+    const side = CRAMPED.matches ? Math.min(...places.map((place) => place[0])) - 74 : 0;
     this.root = svg("svg", {
       viewBox: `${side} 0 ${width - 2 * side} ${height}`, class: "ring", role: "group",
       "aria-label": `The servers of ${lane.title}`,
@@ -271,7 +271,7 @@ export class Ring {
     const shown = [];
     const still = calm();
     // On a phone the ring is small, so its messages are drawn larger.
-    this.scale = narrow() ? 1.4 : 1;
+    this.scale = CRAMPED.matches ? 1.4 : 1;
     for (const message of this.lane.messages) {
       if (message.sent > time) break;
       const gone = message.until + (message.lost ? LOST : 0);

@@ -2,7 +2,8 @@
 // engine runs the specification and returns the states of every server. The stage shows them, and
 // sends each action as a longer script.
 
-import { byId, calm, data, el, marked, narrow, say, sayMarked, seconds } from "./dom.js";
+import { AddressBar, sealed } from "./address.js";
+import { CRAMPED, byId, calm, data, el, marked, narrow, notify, say, sayMarked, seconds } from "./dom.js";
 import { answer } from "./engine.js";
 import { LaneView } from "./lane.js";
 import { Menu } from "./menu.js";
@@ -21,25 +22,29 @@ export class Stage {
     this.lanes = [];
     this.picked = 0;
     this.why = why;
+    this.addressBar = new AddressBar(() => (this.isSettled() ? this.address() : null));
     this.menu = new Menu(this);
     this.player = new Player(byId("player"), {
       onTime: (time, beat) => this.draw(time, beat),
-      onPlaying: (playing) => { if (playing) this.menu.close(); else this.remember(); },
+      onPlaying: (playing) => { if (playing) this.menu.close(); },
       onAsk: (beat) => this.ask(beat),
       onOver: () => this.over(),
       onEnd: () => this.extend(),
     });
     addEventListener("resize", () => this.lanes.forEach((lane) => lane.caption.place()));
+    CRAMPED.addEventListener("change", () => this.run && this.show(this.run, this.player.time));
   }
 
-  // Shows the run that this address describes. Returns false if another address was opened meanwhile.
+  // Shows the run that this address describes, unless another address was opened meanwhile.
   async open(hash, room, { keep = false, current }) {
     const query = new URLSearchParams(hash);
     const [print, time, rule] = [query.get("run"), query.get("t"), query.get("rule")];
     ["t", "rule"].forEach((key) => query.delete(key));
-    const next = room === "break" ? await data(`break/${query.get("break")}.json`)
+    const bug = query.get("break");
+    const unknown = `There is no bug "${bug}". Is the link incomplete? The audit lists all bugs.`;
+    const next = room === "break" ? await data(`break/${encodeURIComponent(bug)}.json`, unknown)
       : JSON.parse(await answer(query.toString()));
-    if (!current()) return false;
+    if (!current()) return;
     // The sandbox has come to its end, and nobody has paused it since.
     const continues = keep && this.player.extending;
     this.player.pause();
@@ -52,17 +57,23 @@ export class Stage {
     if (!keep) this.answered = null;
     this.show(next, at);
     if (print && print !== next.fingerprint) {
-      byId("message").replaceChildren(el("strong", {}, "This link was made for another version of Quorate."),
+      notify(el("strong", {}, "This link was made for another version of Quorate."),
         " The same script now gives a different run. This page shows the new one.");
-      byId("message").hidden = false;
     } else if (next.note) {
-      byId("message").replaceChildren(next.note);
-      byId("message").hidden = false;
+      notify(next.note);
     }
     // A scene starts by itself, unless the link names a moment.
     const begins = repaired || (moved && time === null && (room !== "sandbox" || next.script.length > 0));
     if (continues || (begins && !calm())) this.player.toggle();
-    return true;
+  }
+
+  // Shows the last run again, after a change that could not be made.
+  undo(why) {
+    this.player.pause();
+    this.show(this.run, this.player.time);
+    history.replaceState(null, "", this.address());
+    this.addressBar.adopt();
+    notify(el("strong", {}, "The run is unchanged."), " ", why);
   }
 
   // The mutant that a cluster runs, if it runs one.
@@ -112,6 +123,7 @@ export class Stage {
   draw(time, beat) {
     if (!this.run) return;
     this.beat = beat;
+    this.addressBar.update();
     this.lanes.forEach((lane, position) => lane.draw(time, beat, position));
     if (this.room === "sandbox") tickMembers(this.run.lanes[0], time);
     if (beat?.lanes) this.follow(beat.lanes[0]);
@@ -243,24 +255,23 @@ export class Stage {
     const all = new URLSearchParams(this.run.address);
     for (const [key, value] of Object.entries(settings)) all.set(key, value);
     history.pushState(null, "", `#${all.toString()}&t=${Math.round(this.player.time / 1000)}`);
-    this.reload({ keep: true }).then(() => this.remember());
+    this.reload({ keep: true }).then(() => this.addressBar.update());
   }
 
   // The address of the current view. It contains the run's settings, its fingerprint and the time.
   address() {
     const time = `&t=${Math.ceil(this.player.time / 1000)}`;
-    if (this.room === "break") return `#${this.run.address}${this.kept ? "&rule=on" : ""}${time}`;
-    return `#${this.run.address}&run=${this.run.fingerprint}${time}`;
+    if (this.room === "break") return sealed(`${this.run.address}${this.kept ? "&rule=on" : ""}${time}`);
+    return sealed(`${this.run.address}&run=${this.run.fingerprint}${time}`);
   }
 
   link() {
     return location.href.split("#")[0] + this.address();
   }
 
-  // Stores the current view in the address, so that a copied link opens it.
-  remember() {
-    const shown = this.run && document.body.dataset.ready === "true" && byId("message").hidden;
-    if (shown && !this.player.playing) history.replaceState(null, "", this.address());
+  // Whether the stage shows a run, and no other one is loading.
+  isSettled() {
+    return this.run !== null && document.body.dataset.ready === "true";
   }
 
   nextScene(by) {

@@ -8,6 +8,7 @@
 #![allow(missing_docs)]
 
 mod actors;
+mod failures;
 mod first_screen;
 #[path = "../../../model/tests/common/mutants.rs"]
 mod mutants;
@@ -89,12 +90,17 @@ fn served<W: Walk>(
         verdicts,
     };
     thread::spawn(move || serve(walk, address));
+    wait_for(address);
+    served
+}
+
+/// Waits until a server listens.
+fn wait_for(address: SocketAddr) {
     let start = Instant::now();
     while TcpStream::connect(address).is_err() {
         assert!(start.elapsed() < PATIENCE, "the Explorer does not listen on {address}");
         thread::sleep(Duration::from_millis(50));
     }
-    served
 }
 
 /// A recorded run of five servers with this many steps.

@@ -4,6 +4,7 @@
 #![cfg(unix)]
 #![allow(missing_docs)]
 
+mod failures;
 mod recording;
 mod rooms;
 mod site;

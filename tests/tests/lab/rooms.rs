@@ -35,7 +35,7 @@ async fn a_claim_can_be_checked_again() {
     let Some(page) = Lab::open().await else { return };
     page.visit("#audit=PreVoteSilent").await;
     page.evaluate("document.querySelector('#claim-PreVoteSilent .again button').click()").await;
-    let done = "/EXHAUSTED: [0-9,]+ states .* as expected/.test(document.querySelector('#claim-PreVoteSilent output').textContent)";
+    let done = "/^PreVoteSilent holds in all [0-9,]+ states of [a-z-]+[.] The check took/.test(document.querySelector('#claim-PreVoteSilent output').textContent)";
     page.until(done).await;
     page.close().await;
 }
@@ -126,7 +126,7 @@ async fn the_sandbox_takes_any_size_and_any_rule() {
 #[tokio::test]
 async fn the_pages_fit_every_width() {
     let Some(page) = Lab::open().await else { return };
-    for width in [360, 700, 1000, 1440] {
+    for width in [360, 700, 900, 1000, 1440] {
         page.size(width, 844).await;
         page.visit("#audit").await;
         for address in scenes()

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use std::thread;
 
 use quorate_lab::scenes::{SCENES, SceneSetup, run};
-use quorate_model::lab::save;
+use quorate_model::lab::{save, save_pages};
 use quorate_test_support::skip::skipped;
 use quorate_tests::Page;
 
@@ -34,13 +34,14 @@ fn build() -> Option<PathBuf> {
 }
 
 /// Serves the folder as any web host would. Returns its address.
-fn serve(folder: &'static Path) -> String {
+fn serve(folder: &Path) -> String {
+    let folder = folder.to_owned();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let at = listener.local_addr().expect("the listener has an address");
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             // The browser may have disconnected.
-            let _ = answer(&stream, folder);
+            let _ = answer(&stream, &folder);
         }
     });
     format!("http://{at}/")
@@ -107,6 +108,26 @@ async fn the_same_address_gives_the_same_bytes_in_the_browser() {
         assert_eq!(page.evaluate("document.body.dataset.failed").await, "false", "{address}");
     }
     assert_eq!(page.complaints().await, Vec::<String>::new());
+    page.close().await;
+}
+
+#[tokio::test]
+async fn without_their_engine_the_pages_say_so_and_keep_their_other_rooms() {
+    let Some(page) = Page::open().await else { return };
+    let site = tempfile::tempdir().expect("a folder");
+    save_pages(site.path()).expect("the pages can be written");
+
+    page.visit(&format!("{}#audit=ElectionSafety", serve(site.path()))).await;
+    page.says_nothing().await;
+    assert_eq!(page.evaluate("document.querySelector('.again') === null").await, true);
+    page.follow("#break=HalfIsAQuorum&t=60000").await;
+    assert!(page.text("[data-lane='0'] .broken").await.contains("ElectionSafety"));
+    page.follow("#scene=storm").await;
+    page.says("quorate-lab.wasm is missing").await;
+
+    // A browser loads no modules from a folder.
+    page.go(&format!("file://{}/index.html", site.path().display())).await;
+    page.until("document.body.innerText.includes('It needs JavaScript, and a web server')").await;
     page.close().await;
 }
 

@@ -75,7 +75,7 @@ async fn one_caption_at_a_time_stands_beside_its_server() {
     let Some(page) = Lab::open().await else { return };
     for scene in scenes() {
         let run = told(scene);
-        for size in [(1440, 900), (390, 844)] {
+        for size in [(1440, 900), (900, 800), (390, 844)] {
             page.size(size.0, size.1).await;
             page.visit(&format!("#scene={scene}&t=0")).await;
             let notes = run.lanes.iter().flat_map(|lane| &lane.notes);

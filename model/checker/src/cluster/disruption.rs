@@ -86,6 +86,15 @@ impl ClusterCheck {
         self.only_claims().contains(CLAIM) && self.settings.value("flaky").is_none()
     }
 
+    /// Adds a warning if the user has named the claim beside others, and no search has put it at stake.
+    pub(super) fn warn_of_untested_disruption(&self, review: &mut Review) {
+        let has_other_claims = || self.prepare().is_ok_and(|it| it.slice.established.is_none());
+        let is_asked = self.names_disruption() && !self.settings.skips(CLAIM) && has_other_claims();
+        if is_asked && !review.at_stake.contains(&CLAIM.name()) {
+            review.warn(format!("nothing here put {CLAIM} at stake. --claim {CLAIM} shows why."));
+        }
+    }
+
     /// The second search of this check, if it has one.
     #[doc(hidden)]
     #[must_use]

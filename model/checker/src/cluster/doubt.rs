@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_spec::property::Claim;
 use quorate_testbed::server::narrate::{counted, grouped};
 
 use super::outcome::CheckOutcome;
@@ -18,11 +19,11 @@ pub(super) enum Doubt {
     Guesses(EarlyStop),
     /// The same, where the only guess is that a user's code ignores the numbers of rounds.
     Rounds(EarlyStop),
-    /// The search for a disruption has a doubt.
-    Disruption(&'static str),
-    /// Another process runs the search with fewer guesses.
-    FurtherWorker,
-    /// No search with fewer guesses follows an incomplete search, random runs, or Stateright's search.
+    /// The code was edited, and the search without symmetry has stopped early.
+    Names(EarlyStop),
+    /// The search for this claim alone, in this cluster, has a doubt.
+    Sequel(Claim, &'static str),
+    /// No search with fewer guesses follows an incomplete search.
     NotRepeated,
     /// A user's lease can rest on a timestamp that every search forgets.
     OldTimestamps,
@@ -46,16 +47,22 @@ impl Doubt {
     pub(super) fn unless_exact(slice: &Slice) -> Option<Doubt> {
         slice.guesses().then_some(Doubt::NotRepeated)
     }
+
+    /// Where the search has stopped that should have settled this doubt.
+    pub(super) fn stop(&self) -> Option<EarlyStop> {
+        match *self {
+            Doubt::Guesses(stop) | Doubt::Rounds(stop) | Doubt::Names(stop) => Some(stop),
+            _ => None,
+        }
+    }
 }
 
 impl CheckOutcome {
-    /// The outcome with what the search with fewer guesses has left open. `None` confirms the pass.
-    pub(super) fn with_doubt(mut self, doubt: Option<Doubt>) -> CheckOutcome {
+    /// The outcome with what the further searches have left open. Without a doubt, the pass is confirmed.
+    pub(super) fn with_doubts(mut self, doubts: impl IntoIterator<Item = Doubt>) -> CheckOutcome {
         if let Some(review) = &mut self.review {
-            match doubt {
-                Some(doubt) => review.add_doubt(doubt),
-                None => review.reduction_may_hide_violation = false,
-            }
+            review.reduction_may_hide_violation = false;
+            doubts.into_iter().for_each(|doubt| review.add_doubt(doubt));
         }
         self
     }
@@ -63,8 +70,20 @@ impl CheckOutcome {
 
 impl Review {
     pub(super) fn add_doubt(&mut self, doubt: Doubt) {
+        self.add_doubt_in_words(doubt.to_string());
+    }
+
+    /// Adds a doubt about one of several slices.
+    pub(super) fn add_doubt_about(&mut self, slice: &Slice, doubt: Doubt) {
+        if slice.is_custom() {
+            return self.add_doubt(doubt);
+        }
+        self.add_doubt_in_words(format!("{}: {doubt}", slice.name));
+    }
+
+    fn add_doubt_in_words(&mut self, doubt: String) {
         self.reduction_may_hide_violation = true;
-        self.notes.push(doubt.to_string());
+        self.doubts.push(doubt);
     }
 }
 
@@ -80,13 +99,15 @@ impl fmt::Display for Doubt {
                 "The search renumbers the rounds of reads, which is exact unless your code uses their \
                  numbers. The search with the real numbers {stop}."
             ),
-            Doubt::Disruption(cluster) => write!(
+            Doubt::Names(stop) => write!(
                 f,
-                "For NonDisruption, the search with fewer guesses did not end here. Run it alone: {cluster} {FLAGS}"
+                "The code has changed since `just record`, so it may tell servers apart. The search \
+                 without symmetry {stop}. Add --no-symmetry to run it alone."
             ),
-            Doubt::FurtherWorker => {
-                f.write_str("Only worker 0 searches again with fewer guesses, so its verdict counts.")
-            }
+            Doubt::Sequel(claim, cluster) => write!(
+                f,
+                "For {claim}, the search with fewer guesses did not end here. Run it alone: {cluster} {FLAGS}"
+            ),
             Doubt::NotRepeated => write!(f, "Add {FLAGS} to check with fewer guesses."),
             Doubt::OldTimestamps => f.write_str(
                 "Your lease_start can begin a lease from a request that is older than a lease. Every \

@@ -26,8 +26,6 @@ pub(super) struct SearchLimits {
     pub(super) steps: Option<usize>,
     pub(super) threads: Option<usize>,
     pub(super) report: Option<Report>,
-    /// Whether several processes share the check, and this is not the first one.
-    pub(super) is_further_worker: bool,
     has_fewer_guesses: bool,
 }
 

@@ -9,6 +9,7 @@ pub mod disruption;
 mod doubt;
 mod events;
 mod exhaustive;
+mod intersection;
 mod invariant;
 mod limits;
 mod numbering;
@@ -16,6 +17,7 @@ mod old_deadlines;
 mod outcome;
 mod prepared;
 mod probe;
+mod recheck;
 mod remedy;
 pub mod review;
 pub mod saved;
@@ -63,6 +65,9 @@ pub struct ClusterCheck {
     rules: Option<SharedRules>,
     mutation: Option<Mutation>,
     limits: SearchLimits,
+    trusts_guesses: bool,
+    /// Whether the claims or the rules may differ from those that are known to ignore the names of servers.
+    is_edited: bool,
 }
 
 impl ClusterCheck {
@@ -151,6 +156,13 @@ impl ClusterCheck {
     /// instants, but must not depend on their origin: the model moves that origin after each step.
     pub fn rules(mut self, rules: impl Rules + Send + Sync + 'static) -> ClusterCheck {
         self.rules = Some(Arc::new(rules));
+        self
+    }
+
+    /// Lets [`CheckOutcome::holds`] and the assertions accept a result with a doubt: see
+    /// [`CheckOutcome::reduction_may_hide_violation`].
+    pub fn trust_guesses(mut self) -> ClusterCheck {
+        self.trusts_guesses = true;
         self
     }
 
@@ -262,9 +274,15 @@ impl ClusterCheck {
     /// another, so this is not for checks with a user's invariants or rules.
     #[doc(hidden)]
     pub fn resources(mut self, resources: Resources) -> ClusterCheck {
-        let worker = resources.workers.as_ref().map_or(0, |workers| workers.position().0);
-        self.limits.is_further_worker = worker > 0;
         self.limits.resources = resources;
+        self
+    }
+
+    /// Says whether the code has changed since its results were recorded. A pass of changed code is
+    /// searched again without symmetry.
+    #[doc(hidden)]
+    pub fn edited(mut self, is_edited: bool) -> ClusterCheck {
+        self.is_edited = is_edited;
         self
     }
 

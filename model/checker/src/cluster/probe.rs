@@ -73,7 +73,7 @@ pub(super) fn flag((name, value): &Change) -> String {
     }
 }
 
-/// The cluster with these changes, if there is such a cluster and the changes need no note.
+/// The cluster with these changes, if there is such a cluster and the changes have an effect and need no note.
 pub(super) fn changed(settings: &ClusterSettings, changes: &[Change]) -> Option<Slice> {
     let known = settings.notes(&settings.slice().ok()?);
     let mut settings = settings.clone();
@@ -82,6 +82,7 @@ pub(super) fn changed(settings: &ClusterSettings, changes: &[Change]) -> Option<
     }
 
     let slice = settings.slice().ok()?;
+    settings.have_effect(&slice).ok()?;
     let has_new_note = settings.notes(&slice).iter().any(|note| !known.contains(note));
     if has_new_note { None } else { Some(slice) }
 }

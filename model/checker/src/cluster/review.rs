@@ -47,6 +47,8 @@ pub struct Review {
     pub warnings: Vec<CheckWarning>,
     /// Questions that the check leaves open, and how to ask them.
     pub notes: Vec<String>,
+    /// Why a further search could not confirm the result.
+    pub doubts: Vec<String>,
     /// What the bounds rule out.
     pub limits: Vec<Restriction>,
     /// Whether the result rests on a guess, which no search with fewer guesses has confirmed.
@@ -96,7 +98,7 @@ impl Review {
                 FinishedCheck { settings: &settings, slice: &run.slice, guards: &guards, ending };
 
             let mut review = Review::of_cluster(&check, run.unique);
-            if run.slice.guesses() {
+            if !is_whole && run.slice.guesses() {
                 review.add_doubt(Doubt::NotRepeated);
             }
             return Some(review);
@@ -239,6 +241,6 @@ impl fmt::Display for Review {
         for Restriction { text, flag } in &self.limits {
             write!(f, "\n  {text:<width$} {flag}")?;
         }
-        self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
+        self.notes.iter().chain(&self.doubts).try_for_each(|note| write!(f, "\n{note}"))
     }
 }

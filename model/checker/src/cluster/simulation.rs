@@ -13,6 +13,7 @@ use super::doubt::Doubt;
 use super::limits::LimitWatch;
 use super::outcome::{CheckOutcome, Ending, SimulatedRuns};
 use super::prepared::{Broken, Prepared};
+use super::recheck::HIDDEN_BY_GUESS;
 use super::violation::FoundViolation;
 use super::weights::StepWeights;
 use crate::search::progress::SearchProgress;
@@ -53,12 +54,32 @@ struct RandomRuns<'a> {
 /// The number of a run, what it violates, and its trace.
 type FailedRun = (u64, Broken, Trace);
 
+/// Makes the runs. If they pass and a reduction may have dropped messages, makes as many without it.
 pub(super) fn simulate(
     check: &Prepared,
     watch: &LimitWatch<'_>,
     runs: u64,
     seed: u64,
 ) -> CheckOutcome {
+    let first = make_runs(check, watch, runs, seed);
+    let doubt = Doubt::unless_exact(first.details().0);
+    let is_repeated = doubt.is_some() && first.ending == Ending::Simulated;
+    let Some(finer) = check.with_fewer_guesses().filter(|_| is_repeated) else {
+        return first.with_doubts(doubt);
+    };
+
+    let mut second = make_runs(&finer, watch, runs, seed);
+    match second.ending {
+        Ending::Simulated => first.with_doubts(None),
+        Ending::Violated => {
+            second.violation = second.violation.map(|it| it.with_preface(HIDDEN_BY_GUESS));
+            second
+        }
+        _ => first.with_doubts(doubt),
+    }
+}
+
+fn make_runs(check: &Prepared, watch: &LimitWatch<'_>, runs: u64, seed: u64) -> CheckOutcome {
     let model = check.model();
     let all = RandomRuns {
         initial: model.plain_initials(),
@@ -96,7 +117,7 @@ pub(super) fn simulate(
     let states = all.states.load(Relaxed);
     let mut outcome = CheckOutcome::new(check, slice, ending, violation, states, watch);
     outcome.simulation = Some(SimulatedRuns { runs, seed, length });
-    outcome.with_doubt(Doubt::unless_exact(&slice))
+    outcome
 }
 
 impl RandomRuns<'_> {

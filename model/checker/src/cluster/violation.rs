@@ -7,8 +7,8 @@ use quorate_spec::property::Claim;
 
 use super::prepared::{Broken, Prepared};
 use super::saved::SavedRun;
-use crate::search::narrate;
 use crate::search::shortest::Trace;
+use crate::search::{actors, narrate};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 
@@ -17,7 +17,9 @@ pub struct FoundViolation {
     name: String,
     claim: Option<Claim>,
     text: String,
-    route: Vec<usize>,
+    steps: usize,
+    /// `None` if the slice has actors, and their search has not found the run again.
+    route: Option<Vec<usize>>,
     slice: Slice,
     pub(super) saved: SavedRun,
 }
@@ -29,10 +31,22 @@ impl FoundViolation {
         broken: Broken,
         trace: Trace,
     ) -> FoundViolation {
+        let (told, route) = match broken {
+            Broken::Claim(claim) if model.slice.actors => {
+                let of_actors = actors::run_to(model, claim);
+                of_actors.map_or((None, None), |(trace, route)| (Some(trace), Some(route)))
+            }
+            _ => {
+                let route = trace.route(&model.numbered_initials(), |it| model.plain_steps(it));
+                (None, Some(route.expect("a trace consists of the model's steps")))
+            }
+        };
+        let told = told.as_ref().unwrap_or(&trace);
+
         let (name, claim, text) = match broken {
             Broken::Claim(claim) => {
                 let sentence = claim.entry().sentence;
-                let steps = narrate::trace(model, &trace, claim);
+                let steps = narrate::trace(model, told, claim);
                 (claim.name().to_owned(), Some(claim), format!("{claim}: {sentence}\n{steps}"))
             }
             Broken::Invariant(at) => {
@@ -41,11 +55,10 @@ impl FoundViolation {
             }
         };
 
-        let route = trace.route(&model.numbered_initials(), |it| model.plain_steps(it));
-        let route = route.expect("a trace consists of the model's steps");
+        let steps = told.steps.len();
         let invariant = if claim.is_none() { Some(name.clone()) } else { None };
         let saved = SavedRun::of(check, &trace, invariant);
-        FoundViolation { name, claim, text, route, slice: check.slice, saved }
+        FoundViolation { name, claim, text, steps, route, slice: check.slice, saved }
     }
 
     /// The same run with a line before it.
@@ -72,7 +85,7 @@ impl FoundViolation {
     /// The number of steps in the run.
     #[must_use]
     pub fn steps(&self) -> usize {
-        self.route.len() - 1
+        self.steps
     }
 
     /// Writes the run to a file that `quorate-model explore --trace FILE` opens. The file includes what
@@ -94,8 +107,8 @@ impl FoundViolation {
     /// The run as the numbers of `explore --steps`.
     #[doc(hidden)]
     #[must_use]
-    pub fn route(&self) -> &[usize] {
-        &self.route
+    pub fn route(&self) -> Option<&[usize]> {
+        self.route.as_deref()
     }
 }
 

@@ -15,7 +15,7 @@ use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Protections;
 
 /// The maximum number of states of a graph. A larger graph makes its cell INCOMPLETE.
-pub const LIMIT: usize = 1_000_000;
+pub(crate) const LIMIT: usize = 1_000_000;
 
 /// The result for one pattern and one combination of election protections: a cell of the table.
 pub struct PatternResult {

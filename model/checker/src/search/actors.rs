@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::time::Instant;
 
 use quorate_spec::Envelope;
-use quorate_spec::property::ClaimSet;
+use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::guards::Guards;
 use stateright::actor::ActorModelAction;
 use stateright::{Checker, Expectation, Model, Path};
@@ -13,6 +13,7 @@ use stateright::{Checker, Expectation, Model, Path};
 use crate::actors::{ActorAction, ActorState, Actors, Timer, node_id};
 use crate::search::check::{CheckOptions, TRACE_LIMIT};
 use crate::search::exhaust::{StaterightRun, search};
+use crate::search::progress::resident_memory;
 use crate::search::resources::Resources;
 use crate::search::result::{ClaimViolation, SliceResult, Verdict};
 use crate::search::shortest::{Trace, trace_along};
@@ -21,6 +22,9 @@ use crate::state_space::action::{Action, Fates, RequestContent};
 use crate::state_space::model::SliceModel;
 use crate::state_space::slice::Slice;
 use crate::state_space::state::{SampledFutures, State};
+
+/// The search for a shortest path looks at its memory once in so many states.
+const STATES_PER_LOOK: usize = 1024;
 
 /// Lets Stateright search the actor model of the slice to its end, or to the first false claim.
 pub(crate) fn exhaust(
@@ -50,6 +54,7 @@ pub(crate) fn exhaust(
     SliceResult {
         unseen: unseen.collect(),
         error,
+        longest_run: Some(checker.max_depth().saturating_sub(1)),
         ..SliceResult::of(
             &raft,
             reach,
@@ -89,30 +94,37 @@ fn violations(raft: &SliceModel, met: &Path<ActorState, ActorAction>) -> Vec<Cla
 /// A run of the actor model.
 pub type ActorTrace = Trace<ActorAction, ActorState>;
 
-/// The shortest way to a state in which one of these claims is false; none among so many states.
-#[must_use]
-pub fn shortest(model: &Actors, wanted: ClaimSet, limit: usize) -> Option<ActorTrace> {
-    let fails =
-        |it: &Actors, state: &State| !it.raft.false_claims(state).intersection(wanted).is_empty();
-    shortest_to(model, &fails, limit)
+/// The shortest run of the actors to a state of this model in which the claim is false, with its numbers.
+pub(crate) fn run_to(raft: &SliceModel, claim: Claim) -> Option<(Trace, Vec<usize>)> {
+    let model = Actors::plain(raft.slice, raft.silent.protocol.rules.clone());
+    let way = shortest(&model, raft.slice, ClaimSet::of(&[claim]), TRACE_LIMIT)?;
+    let route = way.route(&model.numbered_initials(), |it| model.next_steps(it))?;
+    Some((way.trace(&model), route))
 }
 
-/// The shortest way to a state that `is_goal` accepts; none among so many states. The search is of
-/// reduced states. The way is told in the states of `model`, which may be plain.
+/// The shortest way to a state in which one of these claims is false. See [`shortest_to`].
+#[must_use]
+pub fn shortest(
+    model: &Actors,
+    searched: Slice,
+    wanted: ClaimSet,
+    limit: usize,
+) -> Option<ActorTrace> {
+    let fails =
+        |it: &Actors, state: &State| !it.raft.false_claims(state).intersection(wanted).is_empty();
+    shortest_to(model, searched, &fails, limit)
+}
+
+/// The shortest way to a state that `is_goal` accepts; none among so many states. The search has the
+/// reductions of `searched`. The way is told in the states of `model`, which may be plain.
 pub fn shortest_to(
     model: &Actors,
+    searched: Slice,
     is_goal: &dyn Fn(&Actors, &State) -> bool,
     limit: usize,
 ) -> Option<ActorTrace> {
     // A broken rule can use what reduced states have forgotten. Then the first path is no real run.
-    for forgets in [true, false] {
-        let slice = Slice {
-            symmetric: true,
-            reduced: true,
-            forgets,
-            renumbers: forgets,
-            ..model.raft.slice
-        };
+    for slice in std::iter::successors(Some(searched), |slice| slice.remembering()) {
         let reduced = Actors::new(slice, model.raft.silent.protocol.rules.clone());
         let path = shortest_path(&reduced, &|state| is_goal(&reduced, state), limit)?;
         let way = in_plain_states(model, &reduced, &path);
@@ -131,7 +143,8 @@ fn in_plain_states(model: &Actors, reduced: &Actors, path: &[State]) -> Option<A
     trace_along(path, model.numbered_initials(), |it| model.next_steps(it), stored, |_| true)
 }
 
-/// The shortest path of a breadth-first search, which keeps the states in the direct model's form.
+/// The shortest path of a breadth-first search, which keeps the states in the direct model's form. It gives
+/// up at the default limit of memory.
 fn shortest_path(
     model: &Actors,
     is_goal: &dyn Fn(&State) -> bool,
@@ -142,7 +155,10 @@ fn shortest_path(
     let mut seen: HashSet<State, foldhash::fast::FixedState> =
         states.iter().map(|(state, _)| state.clone()).collect();
 
-    let mut expanded = 0;
+    let memory = Resources::default().memory_limit();
+    let is_full = || memory.is_some_and(|memory| resident_memory() > Some(memory));
+
+    let mut expanded: usize = 0;
     let mut judged = 0;
     loop {
         if let Some(goal) = (judged..states.len()).find(|at| is_goal(&states[*at].0)) {
@@ -150,7 +166,7 @@ fn shortest_path(
         }
 
         judged = states.len();
-        if states.len() > limit {
+        if states.len() > limit || (expanded.is_multiple_of(STATES_PER_LOOK) && is_full()) {
             return None;
         }
 

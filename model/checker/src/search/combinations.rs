@@ -20,7 +20,7 @@ use crate::state_space::slice::Slice;
 use crate::state_space::state::Budget;
 
 /// The combinations of three features in which real systems had bugs, or the rules meet closely.
-pub const TRIPLES: [[Feature; 3]; 6] = {
+pub(crate) const TRIPLES: [[Feature; 3]; 6] = {
     use Feature::*;
     [
         [Changes, Leases, Transfers],
@@ -62,7 +62,7 @@ impl Combination {
     }
 }
 
-/// Every pair of features, and then every one of the [`TRIPLES`].
+/// Every pair of features, and then every one of the `TRIPLES`.
 fn required() -> Vec<Vec<Feature>> {
     let mut required = Vec::new();
     for first in Feature::ALL {

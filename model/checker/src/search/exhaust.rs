@@ -51,7 +51,12 @@ pub(crate) fn exhaust(
 
     let unique = checker.unique_state_count();
     let generated = checker.state_count();
-    SliceResult { error, ..SliceResult::of(model, reach, violations, unique, generated) }
+    let longest_run = Some(checker.max_depth().saturating_sub(1));
+    SliceResult {
+        error,
+        longest_run,
+        ..SliceResult::of(model, reach, violations, unique, generated)
+    }
 }
 
 /// A search by Stateright that has ended.

@@ -104,6 +104,8 @@ pub struct SliceResult {
     pub depth: Option<usize>,
     /// Every state within this many steps was checked. Only a breadth-first search knows this.
     pub checked: Option<usize>,
+    /// The steps of the longest run that a depth-first search has followed.
+    pub longest_run: Option<usize>,
     /// Why the search could not go on.
     pub error: Option<SearchError>,
     /// The number of each worker's states. Stateright's search has no workers.
@@ -147,6 +149,7 @@ impl SliceResult {
             generated: generated as u64,
             depth: None,
             checked: None,
+            longest_run: None,
             error: None,
             shares: Vec::new(),
             spilled: 0,

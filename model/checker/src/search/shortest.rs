@@ -50,7 +50,7 @@ impl<A: Clone, S: Clone> Trace<A, S> {
 /// path from the initial state, and picks actions whose results are stored as the path's states.
 /// `None` if the path is not possible in the model.
 #[must_use]
-pub fn plain_trace(model: &SliceModel, path: &[State]) -> Option<Trace> {
+pub(crate) fn plain_trace(model: &SliceModel, path: &[State]) -> Option<Trace> {
     let stored = |state: &State| model.stored(state.sampling(SampledFutures::All));
     let is_tick = |action: &Action| {
         let ticks = matches!(action, Action::Advance(_) | Action::AdvanceAll | Action::Lapse(_));

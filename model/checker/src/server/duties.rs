@@ -21,7 +21,7 @@ use quorate_testbed::server::PRESENT;
 
 use super::breach::{Breach, Breaches};
 
-/// The claims of the duties that [`at_rest`] checks.
+/// The claims of the duties that `at_rest` checks.
 pub const CLAIMS: ClaimSet = ClaimSet::of(&[
     Claim::ElectionProgress,
     Claim::ReadProgress,
@@ -33,7 +33,7 @@ pub const CLAIMS: ClaimSet = ClaimSet::of(&[
 ]);
 
 /// The duties that this node neglects between two operations. `limit` is the room in a request.
-pub fn at_rest(
+pub(crate) fn at_rest(
     protocol: &Protocol<Guards>,
     limit: Limit,
     node: &Node,

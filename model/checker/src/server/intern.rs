@@ -44,7 +44,7 @@ pub trait Internable: Eq + Hash + Send + Sync + Sized + 'static {
         0
     }
 
-    /// The value's [`frozen_hash`], if the numbers of saved steps depend on the order of such values.
+    /// The value's `frozen_hash`, if the numbers of saved steps depend on the order of such values.
     fn sort_key(&self) -> Option<u64> {
         None
     }
@@ -82,7 +82,7 @@ pub(crate) use internable;
 
 /// The hash function for all contents. It gives the same result in every run of one build.
 #[must_use]
-pub fn content_hash(value: &impl Hash) -> u64 {
+pub(crate) fn content_hash(value: &impl Hash) -> u64 {
     FixedState::with_seed(SEED).hash_one(value)
 }
 
@@ -90,7 +90,7 @@ pub fn content_hash(value: &impl Hash) -> u64 {
 /// out newer fields, and never stands for a whole value.
 #[inline]
 #[must_use]
-pub fn frozen_hash(value: &impl Frozen) -> u64 {
+pub(crate) fn frozen_hash(value: &impl Frozen) -> u64 {
     frozen::hash(SEED, value)
 }
 
@@ -138,7 +138,7 @@ impl<T> Interned<T> {
 
     /// The content's [`Internable::signature`].
     #[must_use]
-    pub fn signature(self) -> u64
+    pub(crate) fn signature(self) -> u64
     where
         T: Internable,
     {

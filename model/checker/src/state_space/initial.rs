@@ -76,7 +76,7 @@ impl SliceModel {
     /// How the initial state differs from what the slice's bounds say. A broken rule can spoil the run
     /// that leads to it. The search then starts where that run has ended, and the slice does not pass.
     #[must_use]
-    pub fn unmet_premise(&self) -> Option<String> {
+    pub(crate) fn unmet_premise(&self) -> Option<String> {
         if !self.slice.led && self.slice.established.is_none() {
             return None;
         }

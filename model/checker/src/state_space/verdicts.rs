@@ -233,7 +233,7 @@ fn judge_leader_completeness(state: &State) -> ClaimSet {
 impl SliceModel {
     /// The duties that this server neglects. Only slices with a node's settings have duties.
     #[must_use]
-    pub fn breaches(&self, server: &Server) -> Vec<Breach> {
+    pub(crate) fn breaches(&self, server: &Server) -> Vec<Breach> {
         if self.slice.node.is_none() {
             return Vec::new();
         }

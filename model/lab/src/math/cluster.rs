@@ -94,7 +94,7 @@ impl TimedCluster {
     }
 
     /// Uses this seed from now on.
-    pub fn draw_from(&mut self, seed: u64) {
+    pub(crate) fn draw_from(&mut self, seed: u64) {
         self.draws = Draws(seed);
     }
 
@@ -106,7 +106,7 @@ impl TimedCluster {
 
     /// The term of the leader, if a running server leads.
     #[must_use]
-    pub fn led_term(&self) -> Option<Term> {
+    pub(crate) fn led_term(&self) -> Option<Term> {
         let alive = self.hosts.iter().filter(|host| host.alive).map(|host| &host.server.node);
         alive.filter(|node| node.is_leader()).map(|node| node.current_term()).max()
     }
@@ -134,7 +134,7 @@ impl TimedCluster {
     /// # Panics
     /// If the condition still holds after 10,000 election timeouts. The expected event then cannot
     /// happen.
-    pub fn run_while(&mut self, waits: impl Fn(&TimedCluster) -> bool) {
+    pub(crate) fn run_while(&mut self, waits: impl Fn(&TimedCluster) -> bool) {
         let limit = Duration(self.protocol.params.election_timeout.0.saturating_mul(MOST_TIMEOUTS));
         let end = self.now().after(limit);
         while waits(self) {
@@ -144,7 +144,7 @@ impl TimedCluster {
     }
 
     /// Runs until no message or write is under way.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         self.run_while(|cluster| !cluster.events.is_idle());
     }
 

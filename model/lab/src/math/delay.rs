@@ -15,14 +15,14 @@ pub struct Delay {
 impl Delay {
     /// A constant delay.
     #[must_use]
-    pub fn constant(ticks: u64) -> Delay {
+    pub(crate) fn constant(ticks: u64) -> Delay {
         Delay { floor: ticks as f64, tail: 0.0 }
     }
 
     /// The delay of one direction if both directions take `round_trip` ticks on average. `share` is
     /// the variable share of the delay.
     #[must_use]
-    pub fn of_round_trip(round_trip: f64, share: f64) -> Delay {
+    pub(crate) fn of_round_trip(round_trip: f64, share: f64) -> Delay {
         let mean = round_trip / 2.0;
         Delay { floor: mean * (1.0 - share), tail: mean * share }
     }

@@ -50,7 +50,7 @@ pub struct Estimate {
 impl Estimate {
     /// Estimates a probability from a share of runs.
     #[must_use]
-    pub fn of_share(share: Proportion) -> Estimate {
+    pub(crate) fn of_share(share: Proportion) -> Estimate {
         let (low, high) = share.interval(Z95);
         Estimate { value: share.value(), low, high }
     }

@@ -22,7 +22,7 @@ const ROUND_TRIP: u64 = 1_000_000;
 pub const RULE: f64 = 10.0;
 
 /// The minimum election timeout of the experiments, in round trips.
-pub const ELECTION_TIMEOUT: f64 = 10.0;
+pub(crate) const ELECTION_TIMEOUT: f64 = 10.0;
 
 /// The heartbeat interval of the experiments, in round trips.
 pub const HEARTBEAT: f64 = 1.0;

@@ -19,7 +19,7 @@ use super::story::{NodeAtTime, Story};
 
 /// The production timeouts in ticks. An election timeout lasts ten heartbeats, and every protection
 /// is on. Four requests may be in flight, and a new voter may lack two entries.
-pub const PARAMS: Params =
+pub(crate) const PARAMS: Params =
     Params { max_in_flight: 4, catch_up_lag: 2, ..Params::new(Duration(1000), Duration(100)) };
 
 /// A cluster, with everything that is known about its run.

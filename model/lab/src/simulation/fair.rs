@@ -40,7 +40,7 @@ impl SimulatedCluster {
     ///
     /// # Errors
     /// If that takes more than [`BOUND`] rounds.
-    pub fn settle(&mut self, seed: u64) -> Result<Settled, Unsettled> {
+    pub(crate) fn settle(&mut self, seed: u64) -> Result<Settled, Unsettled> {
         self.draws = Draws(seed);
         self.heal_all();
 

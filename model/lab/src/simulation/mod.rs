@@ -61,7 +61,7 @@ mod story;
 mod trace;
 
 pub use clock::Drift;
-pub use cluster::{PARAMS, SimulatedCluster};
+pub use cluster::SimulatedCluster;
 pub use counts::{Count, EventCounts};
 pub use fair::{BOUND, Settled, Unsettled};
 pub use finding::{Finding, Findings, Invariant, Watch};

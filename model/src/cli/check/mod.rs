@@ -28,12 +28,12 @@ pub(super) struct Arguments {
     /// Check all slices, also the deep slices, which have larger bounds
     #[arg(long)]
     deep: bool,
-    /// With --deep: add each result to this file as soon as it is available, and skip slices that
-    /// already have a result there for the current specification and bounds
+    /// With --deep: check only deep slices, and add each result to this file as soon as it is available.
+    /// Skip slices that already have a result there for the current specification and bounds
     #[arg(long, value_name = "FILE", requires = "deep")]
     record: Option<PathBuf>,
-    /// Let Stateright search, as an independent check. It takes longer, and its traces need not be
-    /// the shortest ones
+    /// Let Stateright search the slices or your cluster, as an independent check. It takes longer, and
+    /// its traces need not be the shortest ones
     #[arg(long)]
     stateright: bool,
     /// Break one safety rule first, and see which claims fail
@@ -45,9 +45,12 @@ pub(super) struct Arguments {
     /// Write the report to this file as JSON; `-` is standard output
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Fail with exit code 12 at a warning, for example if something that you asked for never happened
+    /// Exit with 12 instead of 3 at a warning, for example if something that you asked for never happened
     #[arg(long)]
     strict: bool,
+    /// Accept a result with a doubt as a pass, and trust symmetry even after an edit of the code
+    #[arg(long)]
+    trust_guesses: bool,
     /// Also print the bounds of each slice, how the search went, and which claims were at stake
     #[arg(short, long)]
     verbose: bool,
@@ -70,7 +73,6 @@ pub(super) fn run(mut arguments: Arguments) -> Result<u8, Usage> {
     writable(&arguments.export)?;
 
     let plan = Plan::of(&arguments)?;
-    arguments.resources.note_unused();
 
     match Results::of(&plan, &arguments)? {
         Ok(results) => print::all(&plan, &results, &arguments),

@@ -1,10 +1,9 @@
-//! Turns the arguments of `check` into what will be checked. No option is ignored in silence. An option
-//! without effect gets a note if a release has accepted it, and is refused otherwise.
+//! Turns the arguments of `check` into what will be checked. Each option and name is obeyed or refused.
 
 use std::time::Duration;
 
 use quorate_checker::links::pattern::{PATTERNS, Pattern};
-use quorate_checker::one_server::OneServerCheck;
+use quorate_checker::one_server::{self as servers, OneServerCheck};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::{Declared, Slice};
 use quorate_spec::property::{Claim, ClaimSet};
@@ -14,7 +13,7 @@ use super::Arguments;
 use crate::cli::cluster::DescribedCluster;
 use crate::cli::one_server::{self, OneServerQuestion};
 use crate::cli::show::is_scenario;
-use crate::cli::{Usage, claim_named, links, mutation_named, note, unknown};
+use crate::cli::{Usage, claim_named, links, mutation_named, unknown};
 
 const NAME_SOMETHING: &str = "name slices, or describe a cluster as in --voters 3";
 
@@ -28,6 +27,8 @@ pub(super) struct Plan {
     pub(super) cluster: Option<DescribedCluster>,
     /// Slices of the catalogue, or a user's cluster for Stateright.
     pub(super) slices: Vec<Slice>,
+    /// The settings of a user's cluster for Stateright.
+    pub(super) for_stateright: Option<DescribedCluster>,
     /// The second search of a user's cluster for Stateright.
     pub(super) disruption: Option<Slice>,
     pub(super) servers: Vec<OneServerCheck>,
@@ -41,6 +42,7 @@ pub(super) struct Plan {
 impl Plan {
     pub(super) fn of(arguments: &Arguments) -> Result<Plan, Usage> {
         let Arguments { cluster, resources, .. } = arguments;
+        resources.validate_worker_timeout()?;
         resources.validate_shared_file(cluster.file.as_deref())?;
         if arguments.names.iter().any(|name| one_server::is_named(name)) {
             validate_for_one_server(arguments)?;
@@ -92,6 +94,7 @@ impl Plan {
         let disruption = cluster.disruption(self.mutation).and_then(|it| it.slice().ok());
         Ok(Plan {
             slices: vec![slice],
+            for_stateright: Some(cluster),
             disruption,
             time_limit: Some(arguments.cluster.time()),
             ..self
@@ -105,7 +108,6 @@ impl Plan {
         }
 
         self.slices = default_slices(arguments);
-        validate_for_record(&self.slices, arguments)?;
         if arguments.resources.is_shared() {
             return Err(nothing_to_share());
         }
@@ -119,11 +121,7 @@ impl Plan {
         let wants_all = arguments.all || arguments.deep;
         self.patterns = PATTERNS.iter().filter(|it| wants_all || it.servers == 3).collect();
 
-        // Stateright cannot run the one-server checks.
-        if !arguments.stateright {
-            use quorate_checker::one_server::{all, first};
-            self.servers = if wants_all { all() } else { first() };
-        }
+        self.servers = if wants_all { servers::all() } else { servers::first() };
 
         Ok(Plan { is_whole: true, ..self })
     }
@@ -142,10 +140,10 @@ impl Plan {
 
         // The remaining names are those of slices.
         if !names.is_empty() {
-            self.slices = named_slices(&names)?;
+            self.slices = named_slices(&names, self.claim)?;
             validate_for_record(&self.slices, arguments)?;
             if let Some(claim) = self.claim {
-                self.slices = narrow_to_claim(self.slices, claim, arguments)?;
+                narrow_to_claim(&mut self.slices, claim, arguments);
             }
         }
 
@@ -153,25 +151,28 @@ impl Plan {
             return Err(nothing_to_share());
         }
         arguments.resources.validate_for_slices(&self.slices)?;
-        self.note_unused(arguments);
+        self.validate_options_have_effect(arguments)?;
         Ok(self)
     }
 
-    /// Names the options that none of the named checks uses.
-    fn note_unused(&self, arguments: &Arguments) {
+    /// Refuses the options that none of the named checks uses.
+    fn validate_options_have_effect(&self, arguments: &Arguments) -> Result<(), Usage> {
         if arguments.deep && self.slices.iter().all(|slice| !slice.deep) {
-            note("--deep has no effect, because none of the named checks is a deep slice.");
+            let why = "--deep has no effect, because none of the named checks is a deep slice";
+            return Err(Usage(format!("{why}: leave out --deep, or the names")));
         }
 
-        if self.slices.is_empty() && self.servers.is_empty() {
-            let options = [
-                ("--stateright", arguments.stateright),
-                ("--memory", arguments.resources.memory.is_some()),
-                ("--export", arguments.export.is_some()),
-            ];
-            for (option, _) in options.iter().filter(|(_, given)| *given) {
-                note(&format!("{option} has no effect on cut links."));
+        let has_only_links = self.slices.is_empty() && self.servers.is_empty();
+        let options = [
+            ("--stateright", arguments.stateright),
+            ("--memory", arguments.resources.memory.is_some()),
+            ("--export", arguments.export.is_some()),
+        ];
+        match options.iter().find(|(_, given)| *given && has_only_links) {
+            Some((option, _)) => {
+                Err(Usage(format!("{option} has no effect on cut links: leave it out")))
             }
+            None => Ok(()),
         }
     }
 }
@@ -214,8 +215,8 @@ fn validate_for_links(arguments: &Arguments) -> Result<(), Usage> {
 }
 
 fn validate_for_record(slices: &[Slice], arguments: &Arguments) -> Result<(), Usage> {
-    if arguments.record.is_some() && slices.iter().all(|slice| !slice.deep) {
-        let advice = "name one of those that `quorate-model list` shows under DEEP SLICES, or none";
+    if arguments.record.is_some() && slices.iter().any(|slice| !slice.deep) {
+        let advice = "name only those that `quorate-model list` shows under DEEP SLICES, or none";
         return Err(Usage(format!("--record checks only deep slices: {advice}")));
     }
     Ok(())
@@ -231,33 +232,31 @@ fn default_slices(arguments: &Arguments) -> Vec<Slice> {
     }
 }
 
-fn named_slices(names: &[String]) -> Result<Vec<Slice>, Usage> {
+/// The slices of these names. With a claim, each name must have a slice that checks it.
+fn named_slices(names: &[String], claim: Option<Claim>) -> Result<Vec<Slice>, Usage> {
     let known: Vec<&str> = slices::all().iter().map(|slice| slice.name).collect();
     let mut chosen = Vec::new();
     for name in names {
-        let family = slices::family(name);
+        let mut family = slices::family(name);
         if family.is_empty() {
             return Err(unknown("slice", name, &known));
+        }
+
+        if let Some(claim) = claim {
+            family.retain(|slice| slice.claims.contains(claim));
+            if family.is_empty() {
+                let advice = format!("`quorate-model claims {claim}` shows where it is");
+                return Err(Usage(format!("{claim} is not checked in {name}; {advice}")));
+            }
         }
         chosen.extend(family);
     }
     Ok(chosen)
 }
 
-/// Keeps the slices that check this claim, and drops their other claims.
-fn narrow_to_claim(
-    mut chosen: Vec<Slice>,
-    claim: Claim,
-    arguments: &Arguments,
-) -> Result<Vec<Slice>, Usage> {
-    chosen.retain(|slice| slice.claims.contains(claim));
-    if chosen.is_empty() {
-        let names = arguments.names.join(", ");
-        let advice = format!("`quorate-model claims {claim}` shows where it is");
-        return Err(Usage(format!("{claim} is not checked in {names}; {advice}")));
-    }
-
-    for slice in &mut chosen {
+/// Drops the other claims of these slices.
+fn narrow_to_claim(chosen: &mut [Slice], claim: Claim, arguments: &Arguments) {
+    for slice in chosen {
         slice.claims = ClaimSet::of(&[claim]);
 
         // A mutant has states of its own, and a search ends when its only claim has failed.
@@ -270,5 +269,4 @@ fn narrow_to_claim(
             slice.declared = Declared::Exhausted;
         }
     }
-    Ok(chosen)
 }

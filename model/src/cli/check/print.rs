@@ -32,10 +32,12 @@ struct WholeReport<'a> {
     review: Option<&'a Review>,
     interrupted: Option<&'static str>,
     not_run: usize,
+    /// Whether the exit code is 0.
+    passed: bool,
 }
 
 impl<'a> WholeReport<'a> {
-    fn of(plan: &Plan, results: &'a Results) -> Self {
+    fn of(plan: &Plan, results: &'a Results, code: u8) -> Self {
         let report = CheckReport {
             cluster: results.cluster.as_ref().map(Into::into),
             slices: results.slices.iter().map(Into::into).collect(),
@@ -48,6 +50,7 @@ impl<'a> WholeReport<'a> {
             review: results.review.as_ref(),
             interrupted: interrupted(),
             not_run: results.not_run,
+            passed: code == AS_DECLARED,
         }
     }
 }
@@ -55,9 +58,8 @@ impl<'a> WholeReport<'a> {
 /// Prints the results and writes the files. Returns the exit code.
 pub(super) fn all(plan: &Plan, results: &Results, arguments: &Arguments) -> Result<u8, Usage> {
     let Results { cluster, slices, servers, cells, .. } = results;
-    let report = WholeReport::of(plan, results);
 
-    let code = match cluster {
+    let mut code = match cluster {
         Some(outcome) => conclude_cluster(outcome, plan.mutation, arguments.verbose),
         None => conclude_catalogue(plan, results, arguments),
     };
@@ -73,21 +75,36 @@ pub(super) fn all(plan: &Plan, results: &Results, arguments: &Arguments) -> Resu
         say_folded!("Not at stake: {}", review.not_at_stake.join(", "));
     }
 
-    write_report(&arguments.json, &report)?;
-    export(plan, results, arguments)?;
-
-    // A one-server check that a mutant passes has not met the broken rule, or not its harm.
-    let has_passed_mutant = plan.mutation.is_some() && !servers.is_empty();
-    let has_warnings = review.is_some_and(|it| !it.warnings.is_empty());
-    if arguments.strict && code == AS_DECLARED && (has_warnings || has_passed_mutant) {
-        say!("--strict: the check fails, because something that you asked for never happened.");
-        return Ok(VIOLATED);
+    if code == AS_DECLARED {
+        code = conclude_caveats(plan, review, arguments);
     }
+    write_report(&arguments.json, &WholeReport::of(plan, results, code))?;
+    export(plan, results, arguments)?;
 
     if plan.is_whole {
         say!("\n{}", overall(code, slices.len() + servers.len() + cells.len()));
     }
     Ok(code)
+}
+
+/// The exit code of checks that have ended without a violation. A warning or a doubt is no pass.
+fn conclude_caveats(plan: &Plan, review: Option<&Review>, arguments: &Arguments) -> u8 {
+    // A one-server check that a mutant passes has not met the broken rule, or not its harm.
+    let has_passed_mutant = plan.mutation.is_some() && !plan.servers.is_empty();
+    if has_passed_mutant || review.is_some_and(|it| !it.warnings.is_empty()) {
+        say_folded!(
+            "\nNo pass: the check has not tested all that you asked for. See the warnings above."
+        );
+        return if arguments.strict { VIOLATED } else { INCOMPLETE };
+    }
+
+    if review.is_some_and(|it| !it.doubts.is_empty()) && !arguments.trust_guesses {
+        say_folded!(
+            "\nNo pass: a reduction may hide a violation. --trust-guesses accepts that risk."
+        );
+        return INCOMPLETE;
+    }
+    AS_DECLARED
 }
 
 /// The last line of the default checks.
@@ -147,14 +164,17 @@ fn conclude_catalogue(plan: &Plan, results: &Results, arguments: &Arguments) -> 
     if !slices.is_empty() {
         code = code.max(conclude(slices, plan.mutation, results.took));
     }
-    if results.review.is_some() && slices.iter().any(|run| !run.slice.is_custom()) {
+    let guesses = results.review.as_ref().is_some_and(|it| it.reduction_may_hide_violation);
+    if guesses && plan.for_stateright.is_none() {
         say!("A reduction may hide a violation in a slice: see CLAIMS.md#reductions-and-limits");
     }
-    if !plan.is_whole
-        && let Some(review) = &results.review
-    {
-        review.warning_lines().for_each(|line| say_folded!("{line}"));
-        say_folded!("\n{review}");
+    match &results.review {
+        Some(review) if plan.is_whole => review.doubts.iter().for_each(|it| say_folded!("{it}")),
+        Some(review) => {
+            review.warning_lines().for_each(|line| say_folded!("{line}"));
+            say_folded!("\n{review}");
+        }
+        None => {}
     }
 
     if !cells.is_empty() && *not_run == 0 {

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_checker::CheckOutcome;
 use quorate_checker::cluster::disruption::preface;
 use quorate_checker::cluster::review::Review;
 use quorate_checker::links::pattern::COMBINATIONS;
@@ -11,10 +10,13 @@ use quorate_checker::one_server::OneServerResult;
 use quorate_checker::search::check::SliceResult;
 use quorate_checker::search::interrupt::interrupted;
 use quorate_checker::search::resources::{Resources, SearchError};
+use quorate_checker::slices::custom::ClusterSettings;
 use quorate_checker::state_space::slice::Slice;
+use quorate_checker::{CheckOutcome, ClusterCheck};
 
 use super::Arguments;
 use super::plan::Plan;
+use crate::cli::cluster::SearchMeans;
 use crate::cli::deep::DeepRecorder;
 use crate::cli::rows::Rows;
 use crate::cli::slice_runs::SliceRuns;
@@ -23,6 +25,7 @@ use crate::cli::{Usage, links, resources, threads};
 /// What the checks have found.
 #[derive(Default)]
 pub(super) struct Results {
+    /// The outcome of a user's cluster, or the violation that a reduction hid from a slice.
     pub(super) cluster: Option<CheckOutcome>,
     pub(super) slices: Vec<SliceResult>,
     /// A second search that has found no disruption.
@@ -51,12 +54,11 @@ impl Results {
 
         let mut results = Results::default();
         let begun = Instant::now();
+        let threads = arguments.resources.threads(arguments.cluster.threads);
         let search = |resources: Resources| {
-            let threads = arguments.resources.threads(arguments.cluster.threads);
             if let Some(cluster) = &plan.cluster {
-                let outcome =
-                    arguments.cluster.search_with(cluster, plan.mutation, threads, resources)?;
-                results.cluster = Some(outcome);
+                let means = means(arguments, resources);
+                results.cluster = Some(arguments.cluster.search(cluster, plan.mutation, means)?);
                 return Ok(());
             }
 
@@ -68,10 +70,8 @@ impl Results {
                 has_subdirectories,
                 ..SliceRuns::on(threads)
             };
-            match plan.disruption {
-                Some(second) => {
-                    results.check_with_disruption(chosen[0], second, &runs, arguments.verbose)
-                }
+            match plan.for_stateright {
+                Some(_) => results.check_by_stateright(plan, &runs),
                 None => results.slices = check_slices(&chosen, &runs, arguments, &mut recorder),
             }
             Ok(())
@@ -86,11 +86,24 @@ impl Results {
         resources::refuse(results.cluster.as_ref().and_then(CheckOutcome::error))?;
         results.slices.iter().try_for_each(|run| resources::refuse(run.error.as_ref()))?;
 
+        recorder.map(DeepRecorder::finish).transpose()?;
+
         results.review = Review::of_slices(&results.slices, plan.mutation, plan.claim);
         if let Some(review) = &mut results.review
             && let Some(second) = &results.undisturbed
         {
             review.add_undisturbed_slice(second);
+        }
+
+        results.recheck(plan, arguments);
+        if results.cluster.is_some() {
+            return Ok(Ok(results));
+        }
+        if plan.for_stateright.is_some() {
+            results
+                .slices
+                .iter()
+                .for_each(|run| Rows::new(&[run.slice], arguments.verbose).print(run));
         }
 
         results.add_servers_and_links(plan, arguments);
@@ -100,25 +113,46 @@ impl Results {
         Ok(Ok(results))
     }
 
-    /// Checks a user's cluster, and then searches for a disruption. The cluster gets one row and one verdict.
-    fn check_with_disruption(
-        &mut self,
-        first: Slice,
-        second: Slice,
-        runs: &SliceRuns,
-        verbose: bool,
-    ) {
-        self.slices = runs.check(&[first], |_| {});
-        if self.slices.iter().all(|run| run.complaint().is_none()) {
+    /// Checks a user's cluster, and then searches for a disruption. The cluster gets one verdict.
+    fn check_by_stateright(&mut self, plan: &Plan, runs: &SliceRuns) {
+        self.slices = runs.check(&plan.slices, |_| {});
+        if let Some(second) = plan.disruption
+            && self.has_expected_slices()
+        {
             self.undisturbed = runs.check(&[second], |_| {}).pop();
         }
 
         if let Some(disturbed) = self.undisturbed.take_if(|run| !run.violations.is_empty()) {
-            say_folded!("{}\n", preface(&second));
+            say_folded!("{}\n", preface(&disturbed.slice));
             self.slices = vec![disturbed];
         }
+    }
 
-        self.slices.iter().for_each(|run| Rows::new(&[run.slice], verbose).print(run));
+    fn has_expected_slices(&self) -> bool {
+        self.slices.iter().all(|run| run.complaint().is_none())
+    }
+
+    /// If all slices have passed, searches them again without the reductions that could hide a violation.
+    fn recheck(&mut self, plan: &Plan, arguments: &Arguments) {
+        let has_passed = self.has_expected_slices();
+        let Some(review) = self.review.as_mut().filter(|_| has_passed) else { return };
+
+        let check = match &plan.for_stateright {
+            Some(cluster) => cluster.check(plan.mutation),
+            None => ClusterCheck::of(ClusterSettings::default(), plan.mutation),
+        };
+        let resources = Resources { memory: arguments.resources.memory, ..Resources::default() };
+        let (check, bar) = arguments.cluster.equip(check, means(arguments, resources));
+
+        let passed = Vec::from_iter(self.slices.iter().chain(&self.undisturbed));
+        self.cluster = check.recheck(&passed, review);
+        bar.finish_and_clear();
+
+        // The first search has no verdict of its own.
+        if self.cluster.is_some() {
+            self.slices.clear();
+            self.review = None;
+        }
     }
 
     fn add_servers_and_links(&mut self, plan: &Plan, arguments: &Arguments) {
@@ -143,6 +177,11 @@ impl Results {
         let cells_not_run = plan.patterns.len() * COMBINATIONS.len() - self.cells.len();
         self.not_run = servers_not_run + cells_not_run;
     }
+}
+
+fn means(arguments: &Arguments, resources: Resources) -> SearchMeans {
+    let threads = arguments.resources.threads(arguments.cluster.threads);
+    SearchMeans { threads, resources, trusts_guesses: arguments.trust_guesses }
 }
 
 /// Checks the slices, and prints and records each result at once.

@@ -7,15 +7,17 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use indicatif::ProgressBar;
 use quorate_checker::search::resources::Resources;
 use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::{CheckOutcome, ClusterCheck, SettingError};
+use quorate_model::ledger::results::Record;
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::{Mutation, claim_of_actor_property};
 
 use self::flags::SettingFlags;
-use super::{Usage, note, number_of_threads, slice_named, spinner};
+use super::{Usage, folded, number_of_threads, slice_named, spinner};
 
 /// Without a time limit, a cluster that is too large would never get its answer.
 const DEFAULT_SECONDS: u64 = 60;
@@ -40,9 +42,6 @@ pub(super) struct ClusterArguments {
     /// unless it has a checkpoint or several processes)
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(super) time_limit: Option<u64>,
-    /// Like --memory, in MiB
-    #[arg(long, hide = true, value_name = "MIB", value_parser = positive)]
-    memory_limit: Option<u64>,
     /// Stop at the first depth with more states than this
     #[arg(long, value_name = "N", value_parser = positive)]
     max_states: Option<u64>,
@@ -71,6 +70,14 @@ fn positive(text: &str) -> Result<u64, String> {
     number.ok_or_else(|| "give a whole number, 1 or more".to_owned())
 }
 
+/// How the command lets a search run.
+pub(super) struct SearchMeans {
+    pub(super) threads: usize,
+    pub(super) resources: Resources,
+    /// Whether symmetry needs no confirmation, even if the code was edited.
+    pub(super) trusts_guesses: bool,
+}
+
 /// A user's cluster.
 pub(super) struct DescribedCluster {
     settings: ClusterSettings,
@@ -95,7 +102,7 @@ impl ClusterArguments {
 
     /// Whether there is an option that only the project's own search of a single cluster has.
     pub(super) fn has_limits(&self) -> bool {
-        self.simulate || self.memory_limit.or(self.max_states).or(self.max_steps).is_some()
+        self.simulate || self.max_states.or(self.max_steps).is_some()
     }
 
     /// The first of the settings and limits that was given, as its flag.
@@ -107,12 +114,16 @@ impl ClusterArguments {
         let options = [
             ("file", self.file.is_some()),
             ("simulate", self.simulate),
-            ("memory-limit", self.memory_limit.is_some()),
             ("max-states", self.max_states.is_some()),
             ("max-steps", self.max_steps.is_some()),
         ];
         let first = options.into_iter().find(|(_, given)| *given).map(|(name, _)| name);
         format!("--{}", first.unwrap_or_default())
+    }
+
+    /// Whether an option was given that only a search has.
+    pub(super) fn steers_search(&self) -> bool {
+        self.has_limits() || self.time_limit.is_some() || self.threads.is_some()
     }
 
     pub(super) fn time(&self) -> Duration {
@@ -163,7 +174,7 @@ impl ClusterArguments {
     /// Refuses the options that Stateright's search would ignore.
     pub(super) fn validate_for_stateright(&self) -> Result<(), Usage> {
         let why = "Stateright's search has only --time-limit and --memory: leave out --simulate, \
-                   --max-states, --max-steps and --memory-limit, or search without --actors and --stateright";
+                   --max-states and --max-steps, or search without --actors and --stateright";
         if self.has_limits() { Err(Usage(why.to_owned())) } else { Ok(()) }
     }
 
@@ -172,30 +183,9 @@ impl ClusterArguments {
         &self,
         cluster: &DescribedCluster,
         mutation: Option<Mutation>,
+        means: SearchMeans,
     ) -> Result<CheckOutcome, Usage> {
-        self.search_with(cluster, mutation, super::threads(self.threads), Resources::default())
-    }
-
-    /// The same on so many threads, and with these resources.
-    pub(super) fn search_with(
-        &self,
-        cluster: &DescribedCluster,
-        mutation: Option<Mutation>,
-        threads: usize,
-        resources: Resources,
-    ) -> Result<CheckOutcome, Usage> {
-        let is_long = resources.checkpoint.is_some() || resources.workers.is_some();
-        let check = ClusterCheck::of(cluster.settings.clone(), mutation)
-            .threads(threads)
-            .resources(resources);
-        let mut check = self.with_limits(check, is_long);
-
-        let bar = spinner();
-        if !bar.is_hidden() {
-            let bar = bar.clone();
-            check = check.on_progress(move |progress| bar.set_message(progress.to_string()));
-        }
-
+        let (check, bar) = self.equip(cluster.check(mutation), means);
         let outcome = if self.simulate {
             check.simulate(self.runs.unwrap_or(DEFAULT_RUNS), self.seed.unwrap_or(0))
         } else {
@@ -206,13 +196,29 @@ impl ClusterArguments {
         outcome.map_err(|error| cluster.refuse(&error))
     }
 
+    /// The check with these means and the limits, and the line that shows its progress.
+    pub(super) fn equip(
+        &self,
+        check: ClusterCheck,
+        SearchMeans { threads, resources, trusts_guesses }: SearchMeans,
+    ) -> (ClusterCheck, ProgressBar) {
+        let is_long = resources.checkpoint.is_some() || resources.workers.is_some();
+        let is_edited = !trusts_guesses && Record::built_in().is_of_other_code();
+        let check = check.threads(threads).resources(resources).edited(is_edited);
+        let mut check = self.with_limits(check, is_long);
+
+        let bar = spinner();
+        if !bar.is_hidden() {
+            let bar = bar.clone();
+            check = check.on_progress(move |progress| bar.set_message(progress.to_string()));
+        }
+        (check, bar)
+    }
+
     /// Adds the limits to a check. A long check has no default time limit.
     fn with_limits(&self, mut check: ClusterCheck, is_long: bool) -> ClusterCheck {
         if self.time_limit.is_some() || !is_long {
             check = check.time_limit(self.time());
-        }
-        if let Some(mib) = self.memory_limit {
-            check = check.memory_limit(mib.saturating_mul(1 << 20));
         }
         if let Some(states) = self.max_states {
             check = check.max_states(usize::try_from(states).unwrap_or(usize::MAX));
@@ -248,8 +254,9 @@ impl DescribedCluster {
 
     /// Makes this claim the only one to check.
     fn apply_claim(&mut self, claim: Claim, flags: &SettingFlags) -> Result<(), Usage> {
-        if flags.get("only").is_some_and(|list| !lists_claim(list, claim)) {
-            note(&format!("--only has no effect, because --claim checks {claim} alone."));
+        if flags.get("only").is_some_and(|list| !lists_nothing_but(list, claim)) {
+            let why = format!("--only has no effect, because --claim checks {claim} alone");
+            return Err(Usage(format!("{why}: leave one of them out")));
         }
         self.set("only", claim.name(), "--claim, or --".to_owned())
     }
@@ -261,19 +268,25 @@ impl DescribedCluster {
 
     /// The slice, if it can be checked under these rules.
     pub(super) fn slice(&self, mutation: Option<Mutation>) -> Result<Slice, Usage> {
+        self.check(mutation).slice().map_err(|error| self.refuse(&error))
+    }
+
+    /// The check of this cluster, without limits.
+    pub(super) fn check(&self, mutation: Option<Mutation>) -> ClusterCheck {
         ClusterCheck::of(self.settings.clone(), mutation)
-            .slice()
-            .map_err(|error| self.refuse(&error))
     }
 
     /// Prints the notes about the settings. The outcome of a search prints them itself.
     pub(super) fn print_notes(&self) {
-        ClusterCheck::of(self.settings.clone(), None).notes().into_iter().for_each(note);
+        // Standard output may belong to a document.
+        for note in self.check(None).notes() {
+            eprintln!("{}", folded(&format!("Note: {note}")));
+        }
     }
 
     /// The search for a disruption, if the cluster needs one beside that of its slice.
     pub(super) fn disruption(&self, mutation: Option<Mutation>) -> Option<ClusterCheck> {
-        ClusterCheck::of(self.settings.clone(), mutation).disruption()
+        self.check(mutation).disruption()
     }
 
     /// Whether the user has chosen the claims.
@@ -286,9 +299,9 @@ impl DescribedCluster {
     }
 }
 
-/// Whether a list with commas has this claim, under its own name or under the actor model's.
-fn lists_claim(list: &str, claim: Claim) -> bool {
-    list.split(',').map(str::trim).any(|name| {
+/// Whether a list with commas has only this claim, under its own name or under the actor model's.
+fn lists_nothing_but(list: &str, claim: Claim) -> bool {
+    list.split(',').map(str::trim).all(|name| {
         name.eq_ignore_ascii_case(claim.name()) || claim_of_actor_property(name) == Some(claim)
     })
 }

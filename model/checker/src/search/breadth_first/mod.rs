@@ -102,7 +102,7 @@ pub struct SearchResult {
 impl SearchResult {
     /// The factor by which the last step has multiplied the new states.
     #[must_use]
-    pub fn growth(&self) -> Option<f64> {
+    pub(crate) fn growth(&self) -> Option<f64> {
         let (before, last) = self.widths;
         if before > 0 { Some(last as f64 / before as f64) } else { None }
     }

@@ -1,33 +1,36 @@
-//! Names the settings that a check accepts, although they have no effect or make its verdict misleading.
-//! A release has accepted each of them, so none may become an error.
+//! Finds the settings that have no effect, or that make a verdict misleading.
+//!
+//! A check refuses the first kind. A saved run may still name them, so they do describe a slice.
 
 use quorate_spec::NodeId;
 
-use super::ClusterSettings;
+use super::{ClusterSettings, SettingError};
 use crate::server::members::TargetMembers;
 use crate::state_space::slice::{Established, Slice};
 
 impl ClusterSettings {
-    /// A sentence for each such setting. `slice` is the one that these settings describe.
-    #[must_use]
-    pub fn notes(&self, slice: &Slice) -> Vec<&'static str> {
+    /// Refuses the first setting that others overrule. `slice` is the one that these settings describe.
+    pub(crate) fn have_effect(&self, slice: &Slice) -> Result<(), SettingError> {
         let quorums = ["quorum", "election-quorum", "commit-quorum"];
         let is_off = |name| self.switch(name, true) == Ok(false);
-        let is_flaky = slice.established.is_some();
 
+        let (name, why) = if quorums.iter().all(|name| self.value(name).is_some()) {
+            ("quorum", "election-quorum and commit-quorum replace it: leave it out")
+        } else if slice.actors && is_off("instant-writes") {
+            ("instant-writes", "the writes of actors are durable at once: turn it on")
+        } else if slice.actors && is_off("late-votes") {
+            ("late-votes", "any message of actors may be late: turn it on")
+        } else {
+            return Ok(());
+        };
+        Err(SettingError::new(name, format!("this has no effect, because {why}")))
+    }
+
+    /// A sentence for each setting that allows a leader to go, although that counts as a disruption.
+    #[must_use]
+    pub fn notes(&self, slice: &Slice) -> Vec<&'static str> {
+        let is_flaky = slice.established.is_some();
         let notes = [
-            (
-                quorums.iter().all(|name| self.value(name).is_some()),
-                "--quorum has no effect, because --election-quorum and --commit-quorum replace it.",
-            ),
-            (
-                slice.actors && is_off("instant-writes"),
-                "--no-instant-writes has no effect, because the writes of actors are durable at once.",
-            ),
-            (
-                slice.actors && is_off("late-votes"),
-                "--no-late-votes has no effect, because any message of actors may be late.",
-            ),
             (
                 is_flaky && slice.transfers > 0,
                 "--transfers ends n0's leadership on purpose. With --flaky, that counts as a disruption.",

@@ -10,7 +10,7 @@ use crate::state_space::slice::Slice;
 /// The claims that count majorities, or only say that quorums overlap. Other quorums break them at
 /// once, before the search can show what harm follows. If quorums need not overlap, the same is true of
 /// the claims about progress: their hypothetical runs meet the harm some steps before a trace can show it.
-pub fn about_majorities(slice: &Slice, rules: &impl Rules) -> ClaimSet {
+pub(crate) fn about_majorities(slice: &Slice, rules: &impl Rules) -> ClaimSet {
     use Claim::*;
     let progress = disjoint(slice, rules).map_or(ClaimSet::NONE, |_| Benign::CLAIMS);
     let leases = if slice.lease.is_some() { &[ConfirmationSound][..] } else { &[] };
@@ -27,7 +27,7 @@ pub fn about_majorities(slice: &Slice, rules: &impl Rules) -> ClaimSet {
 }
 
 /// Whether the quorums of both kinds are exactly the majorities.
-pub fn are_majorities(slice: &Slice, rules: &impl Rules) -> bool {
+pub(crate) fn are_majorities(slice: &Slice, rules: &impl Rules) -> bool {
     configurations(slice).iter().all(|members| {
         (0..1 << slice.servers).all(|set| {
             let has = within(set);
