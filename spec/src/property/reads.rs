@@ -58,7 +58,7 @@ pub fn confirmation_sound(before: &Node, input: &Input, after: &Node) -> bool {
 
 /// The stamp of this input, if it is an answer of `from` to a request of the leader's current term.
 fn borne(input: &Input, leader: &Node, from: NodeId) -> Option<Stamp> {
-    let Some(Envelope { from: sender, message, .. }) = input.received() else { return None };
+    let Envelope { from: sender, message, .. } = input.received()?;
     let answers = matches!(
         message.body,
         Body::AppendEntriesReply(AppendOutcome::Accepted { .. } | AppendOutcome::Conflict { .. })

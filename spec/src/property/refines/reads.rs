@@ -2,7 +2,7 @@
 
 use super::{Broken, require};
 use crate::effects::{Effects, Input};
-use crate::message::{Body, Envelope};
+use crate::message::Body;
 use crate::node::{Forward, Node};
 use crate::property::membership::has_both_majorities;
 use crate::property::reads::confirmation_sound;
@@ -129,8 +129,7 @@ fn answers(effects: &Effects) -> impl Iterator<Item = (Token, Option<NodeId>, In
 
 /// The answer that this input brings from a leader.
 fn told(input: &Input) -> Option<(Token, Index)> {
-    let Some(Envelope { message, .. }) = input.received() else { return None };
-    told_in(&message.body)
+    told_in(&input.received()?.message.body)
 }
 
 fn told_in(body: &Body) -> Option<(Token, Index)> {
