@@ -271,8 +271,8 @@ impl Member {
         }
         let is_copy = matches!(message.body, Body::SnapshotCopy(_));
         let is_taken = !is_copy || self.snapshots.takes_copies();
-        let input = is_taken.then(|| Input::Receive(Envelope { from, to, message }));
-        let reply = input.and_then(|input| self.step(input, now).send.pop());
+        let input = Input::Receive(Envelope { from, to, message });
+        let reply = if is_taken { self.step(input, now).send.pop() } else { None };
         if let Some(last) = arrived {
             self.tell(SnapshotEvent::Arrived(last));
         }
