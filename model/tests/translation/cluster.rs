@@ -141,7 +141,7 @@ impl Cluster<'_> {
         let (moment, mut effects, mut sent) =
             (self.moment(), Effects::default(), SentMessages::default());
         let server = &mut self.servers[id];
-        let step = server.step(&self.protocol, moment, input.clone(), &mut effects);
+        let step = server.step(&self.protocol, moment, &input, &mut effects);
         let page = self.page.step(&step.before, &input, &server.node, &effects);
         server.perform(&mut effects, &mut sent);
         let written = server.report(server.disk.pending.len(), &mut sent);
