@@ -69,7 +69,7 @@ fn search(named: Term, storable: fn(&Node) -> Option<Index>) -> Vec<Outcome> {
         }
         open.extend(state.disks.iter().map(|disk| start(disk.clone(), state.is_stored)));
         if let Some(write) = state.node.unwritten().first() {
-            let (node, _) = step(&state.node, &Input::Persisted(write.id).into());
+            let (node, _) = step(&state.node, &Input::Persisted(write.id));
             open.push(State { node, disks: state.disks[1..].to_vec(), ..state });
         }
         for input in inputs(&state, named) {
