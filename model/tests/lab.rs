@@ -14,6 +14,7 @@ use quorate_model::explorer::{Replayed, choose};
 use quorate_model::lab::{Break, bind, recorded};
 use quorate_model::ledger::results::Record;
 use quorate_spec::property::Claim;
+use quorate_spec::property::entry::Need;
 use quorate_testbed::rules::guards::Guards;
 use quorate_testbed::rules::mutants::Mutation;
 
@@ -164,7 +165,8 @@ fn a_claim_is_run_again_in_a_slice_where_it_is_at_stake_and_holds() {
     for (claim, row) in Claim::ALL.into_iter().zip(catalogue["claims"].as_array().expect("a list"))
     {
         let Some(name) = row["slice"].as_str() else {
-            assert_eq!(claim, Claim::StableLeader, "no slice decides only this claim");
+            let is_repair = claim.entry().needs.contains(&Need::Repairs);
+            assert!(claim == Claim::StableLeader || is_repair, "no slice decides {claim}");
             continue;
         };
         let (slice, found) = (slices::named(name).expect(name), results.of(name).expect(name));

@@ -7,6 +7,7 @@ use quorate_checker::state_space::slice::Declared;
 use quorate_lab::math::majorities as enumeration;
 use quorate_spec::Sound;
 use quorate_spec::property::Claim;
+use quorate_spec::property::entry::Need;
 use quorate_testbed::rules::mutants::Mutation;
 
 use super::{AS_DECLARED, INCOMPLETE, VIOLATED, counted, folded, grouped, traces};
@@ -30,9 +31,10 @@ pub(super) fn check_majorities(prints_success: bool) -> u8 {
 pub(super) fn conclude_coverage(checked: &[SliceResult]) -> u8 {
     let left = not_covered(checked);
     if left.is_empty() {
-        let claims = Claim::ALL.len();
+        let is_of_slices = |claim: &&Claim| !claim.entry().needs.contains(&Need::Repairs);
+        let claims = Claim::ALL.iter().filter(is_of_slices).count();
         say_folded!(
-            "\nEach of the {claims} claims was at stake in some slice. Every action, message, change of role, \
+            "\nEach of the {claims} claims about slices was at stake in some slice. Every action, message, change of role, \
                  witness and outcome of a guard occurred."
         );
         return AS_DECLARED;

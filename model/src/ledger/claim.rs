@@ -13,7 +13,8 @@ use quorate_testbed::server::narrate::{counted, joined};
 
 use super::proved::sentence;
 use super::results::{Record, RecordedResult, ResultFile, SPECIFICATION};
-use super::{mutants_of, slices_of};
+use super::topics::Topic;
+use super::{mutants_of, repair_checks, slices_of};
 
 /// What there is to know about a claim, in rows of a title and a text.
 #[must_use]
@@ -81,6 +82,9 @@ pub fn summary(claim: Claim, record: &Record) -> Vec<[String; 2]> {
 pub fn commands(claim: Claim, record: &Record) -> Vec<String> {
     if claim == Claim::StableLeader {
         return vec!["check links".to_owned()];
+    }
+    if Topic::of(claim) == Topic::Repairs {
+        return vec![format!("check {}", repair_checks().join(" "))];
     }
 
     let (holds, _) = slices_of(claim, &record.results);

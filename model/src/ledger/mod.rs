@@ -112,7 +112,7 @@ fn result_cell(claim: Claim, results: &ResultFile) -> String {
         return format!("{} patterns of cut links", stable_patterns());
     }
     if Topic::of(claim) == Topic::Repairs {
-        return counted(repair_checks(), "one-server check");
+        return counted(repair_checks().len(), "one-server check");
     }
 
     let (holds, fails) = slices_of(claim, results);
@@ -122,9 +122,10 @@ fn result_cell(claim: Claim, results: &ResultFile) -> String {
     }
 }
 
-/// How many one-server checks have lost snapshots and known commits.
-fn repair_checks() -> usize {
-    quorate_checker::one_server::first().iter().filter(|check| check.has_repairs()).count()
+/// The one-server checks that have lost snapshots and known commits.
+fn repair_checks() -> Vec<&'static str> {
+    let checks = quorate_checker::one_server::first();
+    checks.iter().filter(|check| check.has_repairs()).map(|check| check.name).collect()
 }
 
 /// How many of the deep slices were checked with the present specification.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_spec::property::entry::Need;
 use quorate_spec::property::{Claim, ClaimSet};
 use quorate_testbed::rules::coverage::Coverage;
 use quorate_testbed::rules::witness::Witness;
@@ -286,7 +287,7 @@ impl From<Declared> for Verdict {
 }
 
 /// What no slice of these runs has checked, by kind: claims that were never at stake, and events that
-/// never occurred. The table of cut links checks `StableLeader`.
+/// never occurred. The table of cut links checks `StableLeader`, and the one-server checks have lost snapshots.
 #[must_use]
 pub fn not_covered(checked: &[SliceResult]) -> Vec<(&'static str, Vec<String>)> {
     let seen = Coverage::default();
@@ -294,7 +295,8 @@ pub fn not_covered(checked: &[SliceResult]) -> Vec<(&'static str, Vec<String>)> 
 
     let links = ClaimSet::of(&[Claim::StableLeader]);
     let settled = checked.iter().fold(links, |all, run| all.union(run.at_stake()));
-    let claims = Claim::ALL.into_iter().filter(|claim| !settled.contains(*claim));
+    let is_of_slices = |claim: &Claim| !claim.entry().needs.contains(&Need::Repairs);
+    let claims = Claim::ALL.into_iter().filter(is_of_slices).filter(|it| !settled.contains(*it));
     let claims = claims.map(|claim| claim.name().to_owned()).collect();
 
     let kinds = [("claims", claims)].into_iter().chain(seen.missing());
