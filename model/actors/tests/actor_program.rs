@@ -226,9 +226,13 @@ fn without_a_bug_the_sound_model_opens() {
     for arguments in ["", "shrink"] {
         let explorer = Explorer::open(arguments);
         assert_eq!(explorer.steps, "0");
-        let properties = explorer.get("/.status")["properties"].to_string();
-        assert!(properties.contains("NoStaleRead") && properties.contains("ChangeCompleted"));
+        let goals = explorer.get("/.page")["goals"].to_string();
+        assert!(goals.contains("NoStaleRead") && goals.contains("ChangeCompleted"), "{goals}");
+
+        // Stateright's Explorer would say of each listed property that it holds, although nothing was searched.
+        assert_eq!(explorer.get("/.status")["properties"].to_string(), "[]");
         let choices = explorer.get("/.states/0");
+        assert!(choices.to_string().contains("Always NoStaleRead: true here"), "{choices}");
         assert!(
             choices[0]["svg"].as_str().expect("a text").contains("No bug is planted"),
             "{choices}"

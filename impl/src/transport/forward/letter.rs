@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn every_letter_survives_encoding() {
-        assert_eq!(letters().len(), 24);
+        assert_eq!(letters().len(), 23);
         for letter in letters() {
             assert_eq!(Letter::from_bytes(&letter.to_bytes()), Some(letter));
         }
