@@ -96,7 +96,7 @@ fn a_node_accepts_the_settings_of_every_check() {
 #[rustfmt::skip]
 const CATCHES: &[(&str, &[Mutation])] = &[
     ("join", &[
-        NonVoterCampaigns, PreVoteRaisesTerm, IgnoresStaleRequests, PreVotesInsidePromise,
+        NonVoterCampaigns, PreVoteRaisesTerm, IgnoresStaleRequests,
         PromiseLostWithTerm, PreVoteIsContact, EveryVoteOverridesPromise,
         TruncationKeepsConfiguration, CompactsUnknownMembers,
     ]),
@@ -113,6 +113,7 @@ const CATCHES: &[(&str, &[Mutation])] = &[
         LeaseBeforeOwnCommit, CountsOwnUnwritten, ReportsTellOfLaterWrites,
     ]),
     ("voter", &[
+        PreVotesInsidePromise,
         IgnoresLogs, UpToDateByTerm, VotesForPastTerms, PersistsOnlyTerms, GrantsBeforeDurable,
         AsksBeforeDurable, CountsPreVotesOfOtherRounds, CountsPreVotesOfOtherTerms,
         VoteRequestRaisesTerm, IgnoresTermOfRejection, VotesInsidePromise, HandoverIsNoReason,

@@ -20,7 +20,7 @@ macro_rules! embedded {
 }
 
 /// The files of the specification that the tables refer to, embedded in this program.
-const FILES: [(&str, &str); 16] = embedded![
+const FILES: [(&str, &str); 17] = embedded![
     "rules.rs",
     "protocol.rs",
     "configuration.rs",
@@ -28,6 +28,7 @@ const FILES: [(&str, &str); 16] = embedded![
     "transition/append_entries.rs",
     "transition/durability.rs",
     "transition/election.rs",
+    "transition/lost_snapshot.rs",
     "transition/membership.rs",
     "transition/pre_vote.rs",
     "transition/read.rs",
@@ -141,12 +142,13 @@ pub fn instead(mutation: Mutation) -> String {
 }
 
 /// The thesis sections of functions that cite none, in files that cite none.
-const UNCITED_SECTIONS: [(&str, &str); 5] = [
+const UNCITED_SECTIONS: [(&str, &str); 6] = [
     ("start", "§3.8"),
     ("is_possible", "§4.1"),
     ("lease_read", "§6.4.1"),
     ("advance", "§6.4.1"),
     ("poll_transmit", "§3.5"),
+    ("learn_commit", "§3.6.3"),
 ];
 
 /// The first sentence of a module's doc comment.
