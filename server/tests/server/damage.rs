@@ -22,7 +22,11 @@ pub(crate) fn recover(cluster: &Cluster, id: u64, name: &str, flags: &[&str]) ->
 
 /// A cluster with the keys 0 to 2 in its snapshots, and 3 to 5 after them.
 pub(crate) fn filled(name: &str, ids: &[u64]) -> Cluster {
-    let cluster = Cluster::found(name, ids);
+    fill(Cluster::found(name, ids), ids)
+}
+
+/// The same for a cluster that runs already.
+pub(crate) fn fill(cluster: Cluster, ids: &[u64]) -> Cluster {
     for key in 0..6 {
         let reply = Client::new(cluster.port(1)).insist(&format!("SET {key} value-{key}"));
         assert_eq!(reply, "+OK\r\n");
@@ -40,6 +44,11 @@ pub(crate) fn has_all_keys(cluster: &Cluster, id: u64) {
         let reply = Client::new(cluster.port(id)).insist(&format!("GET {key}"));
         assert_eq!(reply, format!("$7\r\nvalue-{key}\r\n"));
     }
+}
+
+/// Damages the snapshot of a node that is down.
+pub(crate) fn rot_snapshot(cluster: &Cluster, id: u64) {
+    harm(cluster, id, "chunk", Harm::FlipValue(1));
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -2,6 +2,7 @@
 //! it in `QUORATE_PREVIOUS`.
 
 mod operating;
+mod repair;
 
 use std::path::{Path, PathBuf};
 
