@@ -40,7 +40,7 @@ pub(crate) fn is_original(model: &RaftModel) -> bool {
         && model.properties.iter().all(is_known)
 }
 
-/// Whether the actors and the network are those of the scenario in `cfg`, which reports describe.
+/// Whether the actors and the network match the scenario in `cfg`, which reports describe.
 pub(crate) fn keeps_scenario(model: &RaftModel) -> bool {
     let Scenario { is_monitored, keeps_journals, .. } = model.cfg.scenario;
     let (network, losses) = network_of(&model.cfg);

@@ -49,7 +49,7 @@ impl Judge {
         Judge { views, decided: Vec::new() }
     }
 
-    /// Judges these states, which include those of earlier calls. A goal ends that, and so may the caller.
+    /// Judges these states, which include the states of earlier calls. It stops at a goal, or if the caller asks.
     pub(crate) fn judge(&mut self, space: &mut Space, states: Set) -> Option<Discovery> {
         for view in &mut self.views {
             view.questions.retain(|it| !self.decided.contains(&it.property));

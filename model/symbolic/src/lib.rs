@@ -94,7 +94,7 @@ pub struct Question {
 pub enum Reads {
     /// The servers and their timers. The condition sees each combination of servers once, without messages.
     Servers,
-    /// Also messages, but those of one link suffice to decide. The condition sees each combination
+    /// Also messages, but the messages on one link suffice to decide. The condition sees each combination
     /// of servers with the messages of each link in turn.
     OneLink,
     /// Anything. The condition sees every state, which takes too long beyond some billion states.

@@ -117,7 +117,7 @@ impl<'a> Space<'a> {
         Ok(set)
     }
 
-    /// For each level, those of the messages that are on its link, sorted.
+    /// For each level, the messages that are on its link, sorted.
     pub(crate) fn by_level(&self, messages: &[u32]) -> Result<Vec<Vec<u32>>, Error> {
         let mut levels = vec![Vec::new(); self.layout.levels.len()];
         for &message in messages {
@@ -179,7 +179,7 @@ impl<'a> Space<'a> {
         self.watch.report(self.diagrams.bytes() + self.images.bytes() + self.inboxes.known.bytes());
     }
 
-    /// Frees all nodes but those of the frontier and of these sets, which get new numbers.
+    /// Keeps only the nodes of the frontier and of these sets, and gives them new numbers.
     pub(crate) fn collect<'s>(
         &mut self,
         top: &'s mut Frontier,

@@ -36,7 +36,7 @@ export class AddressBar {
     this.waits = false;
   }
 
-  // Accepts the present address as that of the view.
+  // Takes the present address as the view's address.
   adopt() {
     this.known = location.hash;
   }

@@ -68,7 +68,7 @@ pub(crate) fn save(report: &Report, file: &Path) -> Result<(), Box<dyn Error>> {
     Ok(writeln!(stderr(), "The run is saved in {file:?}. --trace opens it.")?)
 }
 
-/// Replays the run in this file, and prints or serves it. The exit code is that of the run's search.
+/// Replays the run in this file, and prints or serves it. The program exits as the run's search did.
 pub(crate) fn open(file: &Path, request: &Request) -> Result<ExitCode, Box<dyn Error>> {
     let text = fs::read_to_string(file)
         .map_err(|error| format!("Cannot read {file:?}: {error}. Name a file from --export."))?;

@@ -28,7 +28,7 @@ pub enum StepKind {
 pub struct StepCounts {
     /// The steps that stay within the bounds.
     pub taken: usize,
-    /// Those of them that change a server. The others change at most the network.
+    /// The steps that change a server. The others change at most the network.
     pub changed: usize,
     /// The steps that would exceed a bound.
     pub left_out: usize,

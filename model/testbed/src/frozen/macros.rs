@@ -42,7 +42,7 @@ macro_rules! record {
     };
 }
 
-/// Freezes a struct whose numbers are those of these fields, and whose text comes from a function.
+/// Freezes a struct whose numbers come from these fields, and whose text comes from a function.
 macro_rules! abbreviated {
     ($type:ident { $($field:ident),* }, $text:expr) => {
         impl Frozen for $type {

@@ -68,7 +68,7 @@ const ONE_LINK: &[&str] = &[
     "SnapshotHasChange",
 ];
 
-/// Those of your own conditions in `properties.rs` that read no message.
+/// The conditions that you have added to `properties.rs`, if they read no message.
 const YOUR_OWN: &[&str] = &[];
 
 /// The conditions of this model that the symbolic search must show every state. They make a search of
