@@ -61,6 +61,21 @@ impl Clock for MonotonicClock {
     }
 }
 
+/// Does the work, and also returns the processor time that this thread has spent on it.
+#[cfg(target_os = "linux")]
+pub(crate) fn processor_time_of<T>(work: impl FnOnce() -> T) -> (T, std::time::Duration) {
+    let now = || clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default();
+    let began: std::time::Duration = now();
+    let result = work();
+    (result, now().saturating_sub(began))
+}
+
+/// Does the work. Its processor time counts as zero.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn processor_time_of<T>(work: impl FnOnce() -> T) -> (T, std::time::Duration) {
+    (work(), std::time::Duration::ZERO)
+}
+
 /// Adds the suspended time to the raw clock. `Boottime` and `Monotonic` are slewed alike, and only the
 /// first counts a suspension. So their difference is the suspended time.
 ///

@@ -11,6 +11,7 @@ mod parked;
 mod retries;
 mod rig;
 mod sessions;
+mod snapshot_rests;
 mod stamps;
 mod typed;
 mod upgrades;

@@ -19,6 +19,9 @@ use crate::machine::thread::MachineThread;
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 use crate::runtime::host::NodeHost;
 
+/// Work on another thread pauses for two thirds of its time. The capture has no pauses, so its time counts threefold.
+const WEIGHT_OF_CAPTURE: u32 = 3;
+
 /// Hashes a captured state. Its argument says whether the result is still wanted.
 type DigestWork = Box<dyn FnOnce(&dyn Fn() -> bool) -> Result<Digest, String> + Send>;
 
@@ -55,7 +58,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             move |began: Instant| Duration::from_nanos(clock.now().0.saturating_sub(began.0));
         let began = self.stalls.clock.now();
         let Some(hash) = self.machine.capture_for_digest() else { return Ok(()) };
-        let capturing = since(began);
+        let capturing = since(began) * WEIGHT_OF_CAPTURE;
 
         let has_failed_before = standing.now().has_failed_to_hash();
         standing.step(StandingEvent::Hashing);

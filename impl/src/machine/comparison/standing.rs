@@ -25,7 +25,7 @@ pub(crate) struct Standing {
     pub(super) differs_since: Option<Index>,
     /// The latest mark at which this node's digest has met another one.
     pub(crate) compared: Index,
-    /// How long this node's latest digest took.
+    /// How long this node's latest digest took, or would have taken at the pace of background work.
     pub(crate) cost: Duration,
 }
 

@@ -33,6 +33,8 @@ const STANDARD: [&str; 7] = [
 ];
 const SEQUENCES: [&str; 2] = ["alloc::vec::Vec<", "alloc::collections::vec_deque::"];
 const STRING: [&str; 1] = ["alloc::string::String"];
+/// How many types [`TypeKinds`] remembers.
+const KNOWN_TYPES: usize = 64;
 
 /// A scalar takes about as long as so many bytes of a text.
 const BYTES_PER_SCALAR: usize = 32;
@@ -49,13 +51,13 @@ struct ValueHasher {
     open: Vec<OpenPart>,
     /// The value whose first token comes next.
     next: Option<Origin>,
+    kinds: TypeKinds,
     bytes_since_pause: usize,
 }
 
 #[derive(Clone, Copy)]
 struct Origin {
-    /// The type behind all pointers.
-    type_name: &'static str,
+    kind: TypeKind,
     held_parts: HeldParts,
 }
 
@@ -64,14 +66,54 @@ impl Origin {
         self.held_parts != HeldParts::None
     }
 
-    /// Whether the value holds this part as one of these types.
-    fn is_held_as(self, types: &[&str]) -> bool {
-        self.is_held() && is_one_of(self.type_name, types)
+    fn is_held_as(self, kind: TypeKind) -> bool {
+        self.is_held() && self.kind == kind
     }
 }
 
-fn is_one_of(type_name: &str, types: &[&str]) -> bool {
-    types.iter().any(|it| type_name.starts_with(it))
+/// What the type behind all pointers is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TypeKind {
+    Sequence,
+    OtherStandard,
+    String,
+    Unknown,
+}
+
+impl TypeKind {
+    fn of(type_name: &str) -> TypeKind {
+        let type_name = without_pointers(type_name);
+        let is_one_of = |types: &[&str]| types.iter().any(|it| type_name.starts_with(it));
+        if is_one_of(&SEQUENCES) {
+            TypeKind::Sequence
+        } else if is_one_of(&STANDARD) {
+            TypeKind::OtherStandard
+        } else if is_one_of(&STRING) {
+            TypeKind::String
+        } else {
+            TypeKind::Unknown
+        }
+    }
+}
+
+/// Remembers kinds by the address of the type's name, because a large value has millions of parts of a few types.
+struct TypeKinds([(&'static str, TypeKind); KNOWN_TYPES]);
+
+impl Default for TypeKinds {
+    fn default() -> TypeKinds {
+        TypeKinds([("", TypeKind::Unknown); KNOWN_TYPES])
+    }
+}
+
+impl TypeKinds {
+    fn of(&mut self, type_name: &'static str) -> TypeKind {
+        let (name, kind) = &mut self.0[type_name.as_ptr().addr() % KNOWN_TYPES];
+        if !std::ptr::eq(*name, type_name) {
+            *name = type_name;
+            *kind = TypeKind::of(type_name);
+        }
+        *kind
+    }
 }
 
 fn without_pointers(mut type_name: &str) -> &str {
@@ -120,7 +162,7 @@ impl ValueHasher {
     /// The content of a tuple variant or a struct variant is no value of its own, and shares its enum's parts.
     fn take_origin(&mut self) -> Origin {
         let held_parts = self.open.last().map_or(HeldParts::None, |outer| outer.held_parts);
-        self.next.take().unwrap_or(Origin { type_name: "", held_parts })
+        self.next.take().unwrap_or(Origin { kind: TypeKind::Unknown, held_parts })
     }
 
     /// Adds a complete part to the collection that contains it.
@@ -154,15 +196,15 @@ impl TokenSink for ValueHasher {
             None => self.open.last().map_or(HeldParts::All, |outer| outer.held_parts),
         };
 
-        let type_name = without_pointers(type_name);
+        let kind = self.kinds.of(type_name);
         let held_parts = if !of_outer.include(span) {
             HeldParts::None
-        } else if is_one_of(type_name, &STANDARD) {
+        } else if matches!(kind, TypeKind::Sequence | TypeKind::OtherStandard) {
             HeldParts::All
         } else {
             HeldParts::Within(span)
         };
-        self.next = Some(Origin { type_name, held_parts });
+        self.next = Some(Origin { kind, held_parts });
     }
 
     fn scalar(&mut self, head: &[u8], body: &[u8]) {
@@ -174,7 +216,7 @@ impl TokenSink for ValueHasher {
         };
 
         let mut order = content;
-        if !body.is_empty() && origin.is_held_as(&STRING) {
+        if !body.is_empty() && origin.is_held_as(TypeKind::String) {
             order = scalar_digest(head, body);
             self.digest.ordered_parts = self.digest.ordered_parts.wrapping_add(!content);
         }
@@ -193,7 +235,7 @@ impl TokenSink for ValueHasher {
             hashes: PartHashes::default(),
             held_parts: origin.held_parts,
             is_map,
-            has_order: !is_map && (has_fields || origin.is_held_as(&SEQUENCES)),
+            has_order: !is_map && (has_fields || origin.is_held_as(TypeKind::Sequence)),
             elements: 0,
             key: None,
         });

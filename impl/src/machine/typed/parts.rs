@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fmt;
 use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -10,6 +11,7 @@ use quorate_spec::EntryId;
 
 use super::cbor::DecodeProgress;
 use super::digest::digest_of;
+use super::digest_costs::DigestCosts;
 use super::fingerprint::Fingerprint;
 use super::restore::restore_state;
 use super::{SharedValue, State, encoding};
@@ -43,6 +45,7 @@ pub(super) struct TypedFlags {
     pub(super) needs_snapshot: AtomicBool,
     /// The value could not be encoded for the node's last snapshot.
     pub(super) snapshot_has_failed: Arc<AtomicBool>,
+    pub(super) digest_costs: DigestCosts,
     /// Lets one task at a time propose the first state.
     first_state_turn: tokio::sync::Mutex<()>,
 }
@@ -99,10 +102,10 @@ impl TypedParts {
         self.value.snapshot_for_members()
     }
 
-    /// Captures the value for the comparison of the replicas.
+    /// Captures the value for the comparison of the replicas, or hashes it at once if that is cheaper.
     pub(crate) fn digest(&self) -> ValueDigest {
         if self.is_used() {
-            return self.value.digest();
+            return Arc::clone(&self.value).digest();
         }
         // Each node still has its own default, and no client has seen any of them.
         let why = "the value has no first state yet. The first read or write stores one";
@@ -127,7 +130,7 @@ pub(super) trait AnyValue: Any + Send + Sync {
     fn encode_default(&self) -> Result<Vec<u8>, String>;
     fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String>;
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter;
-    fn digest(&self) -> ValueDigest;
+    fn digest(self: Arc<Self>) -> ValueDigest;
     fn fingerprint(&self) -> Option<Fingerprint>;
 }
 
@@ -164,9 +167,17 @@ impl<S: State> AnyValue for SharedValue<S> {
         })
     }
 
-    fn digest(&self) -> ValueDigest {
-        let state = self.value.blocking_read(|value| value.state.clone());
-        Box::new(move || digest_of(&state))
+    fn digest(self: Arc<Self>) -> ValueDigest {
+        let costs = &self.flags.digest_costs;
+        if costs.favour_hash_in_place() {
+            let hash = || self.value.blocking_read(|value| digest_of(&value.state));
+            // A panic must not end the state machine's thread.
+            let digest = costs.measure_hash(|| catch_unwind(AssertUnwindSafe(hash)));
+            return Box::new(|| digest.unwrap_or_else(|panic| resume_unwind(panic)));
+        }
+
+        let state = costs.measure_clone(|| self.value.blocking_read(|value| value.state.clone()));
+        Box::new(move || self.flags.digest_costs.measure_hash(|| digest_of(&state)))
     }
 
     fn fingerprint(&self) -> Option<Fingerprint> {
