@@ -14,6 +14,7 @@ fn main() {
     let [specification, model] = source_hash::hashes(&sources);
     println!("cargo::rustc-env=QUORATE_SPEC_HASH={specification}");
     println!("cargo::rustc-env=QUORATE_MODEL_HASH={model}");
+    println!("cargo::rustc-env=QUORATE_CLAIMS_HASH={}", source_hash::hash_of_claims(&sources));
 
     sources.extend(source_hash::read("actors", &folder("actors", "actors/src")));
     println!("cargo::rustc-env=QUORATE_ACTORS_HASH={}", source_hash::hash_of_actors(&sources));

@@ -73,6 +73,14 @@ pub(crate) fn hash_of_actors(sources: &Sources) -> String {
     hash(sources, |name| name.starts_with("actors/") || name.starts_with("spec/monitor/"))
 }
 
+/// The hash of the code that says whether a claim holds.
+pub(crate) fn hash_of_claims(sources: &Sources) -> String {
+    hash(sources, |name| {
+        name.starts_with("spec/property/")
+            || name.starts_with("checker/") && name.ends_with("/properties.rs")
+    })
+}
+
 /// The monitor takes no step. The models judge with it.
 fn is_protocol(name: &str) -> bool {
     name.starts_with("spec/") && !name.starts_with("spec/monitor/")

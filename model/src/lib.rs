@@ -11,3 +11,5 @@ pub mod explorer;
 pub mod lab;
 pub mod ledger;
 pub mod plot;
+#[doc(hidden)]
+pub mod vetted;

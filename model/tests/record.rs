@@ -9,6 +9,7 @@ use std::process::Command;
 
 use quorate_checker::slices::{self, counts};
 use quorate_model::ledger::results::{MODEL, Record, RecordedResult, ResultFile, SPECIFICATION};
+use quorate_model::vetted::{CLAIMS, are_vetted};
 use quorate_testbed::server::narrate::grouped;
 use tempfile::TempDir;
 
@@ -116,6 +117,34 @@ fn the_actor_models_hash_changes_with_a_property_or_the_monitor_but_not_with_its
 
         let hash = source_hash::hash_of_actors(&edited);
         assert_eq!(hash != quorate_model::ledger::ACTOR_MODEL, changes, "{file}");
+    }
+}
+
+#[test]
+fn the_claims_are_the_vetted_ones() {
+    assert!(
+        are_vetted(CLAIMS),
+        "A claim has changed, so each pass is searched again without symmetry. If all claims meet the \
+         rule in model/src/vetted.rs, set VETTED there to {CLAIMS}."
+    );
+}
+
+#[test]
+fn only_an_edit_of_a_claim_needs_new_vetting() {
+    let model = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut sources = source_hash::read("spec", &model.join("../spec/src"));
+    sources.extend(source_hash::read("checker", &model.join("checker/src")));
+
+    for (file, old, new, changes) in [
+        ("spec/property/history.rs", "leaders.len() <= 1", "!leaders.contains(&NodeId(2))", true),
+        ("checker/state_space/properties.rs", "ElectionSafety ", "", true),
+        ("spec/property/history.rs", "/// ", "/// Other words. ", false),
+        ("spec/types.rs", "u64::MAX / 2", "7", false),
+    ] {
+        assert!(sources[file].contains(old), "{file} lacks {old}");
+        let mut edited = sources.clone();
+        edited.insert(file.to_owned(), sources[file].replace(old, new));
+        assert_eq!(source_hash::hash_of_claims(&edited) != CLAIMS, changes, "{file}: {old}");
     }
 }
 

@@ -13,6 +13,7 @@ use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::{CheckOutcome, ClusterCheck, SettingError};
 use quorate_model::ledger::results::Record;
+use quorate_model::vetted::{CLAIMS, are_vetted};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::{Mutation, claim_of_actor_property};
 
@@ -203,7 +204,8 @@ impl ClusterArguments {
         SearchMeans { threads, resources, trusts_guesses }: SearchMeans,
     ) -> (ClusterCheck, ProgressBar) {
         let is_long = resources.checkpoint.is_some() || resources.workers.is_some();
-        let is_edited = !trusts_guesses && Record::built_in().is_of_other_code();
+        let has_changed = !are_vetted(CLAIMS) || Record::built_in().is_of_other_code();
+        let is_edited = has_changed && !trusts_guesses;
         let check = check.threads(threads).resources(resources).edited(is_edited);
         let mut check = self.with_limits(check, is_long);
 
