@@ -3,6 +3,9 @@
 
 #[path = "log_warnings/catch_up.rs"]
 mod catch_up;
+#[cfg(target_os = "linux")]
+#[path = "log_warnings/leases.rs"]
+mod leases;
 #[path = "log_warnings/members.rs"]
 mod members;
 #[path = "common/tcp.rs"]

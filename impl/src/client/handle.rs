@@ -73,6 +73,8 @@ pub struct Handle {
     pub(crate) exporter: Exporter,
     /// Whether the state machine keeps its own data.
     pub(crate) is_durable: bool,
+    /// The promise not to vote that this node has saved: zero for a node without leases.
+    pub(crate) promise: quorate_spec::Duration,
     /// With a typed machine, this handle refuses commands.
     pub(crate) typed: Option<TypedParts>,
     pub(crate) sessions: Arc<SessionPool>,

@@ -145,6 +145,8 @@ pub(super) enum Errand {
     Snapshot(crate::driver::snapshots::Lack),
     /// The asking node founds a cluster, and waits for the other one.
     Founder(FounderLetter),
+    /// How long the other node's promise not to vote is.
+    Promise,
 }
 
 /// Follows a change that insists.
@@ -179,9 +181,11 @@ pub(super) struct WeakHandle {
     pub(super) proposer: Proposer,
     reads: ReadPath,
     pub(super) view: watch::Receiver<ReadView>,
-    members: Arc<Members>,
+    pub(super) members: Arc<Members>,
     level: watch::Receiver<ClusterLevel>,
-    book: Option<AddressBook>,
+    pub(super) book: Option<AddressBook>,
+    /// See [`Handle::promise`].
+    pub(super) promise: quorate_spec::Duration,
     /// The register of a founder whose transport has no handshake. Only the tasks of [`serve`] have it.
     pub(super) founders: Option<Register>,
     pub(super) forwarder: Option<Forwarder>,
@@ -248,6 +252,7 @@ impl WeakHandle {
             members: Arc::clone(&handle.members),
             level: handle.level.clone(),
             book: handle.book.clone(),
+            promise: handle.promise,
             founders: None,
             forwarder: handle.forwarder.clone(),
             turn: Arc::clone(&handle.changing),
@@ -319,6 +324,7 @@ impl WeakHandle {
                 let answer = self.answer_founder(question.from, letter).await;
                 return question.answer(answer);
             }
+            Ok(Errand::Promise) => return question.answer(self.name_promise()),
             _ if !leads => Err(MemberError::NoLeader),
             _ if !self.members.contains(question.from) => Err(not_a_member(question.from)),
             Ok(Errand::Change(change)) => self.make(&change).await,

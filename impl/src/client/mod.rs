@@ -14,6 +14,7 @@ pub(crate) mod member_change;
 pub(crate) mod membership;
 mod newcomers;
 pub(crate) mod preferred;
+pub(crate) mod promises;
 mod quorum_check;
 pub(crate) mod raise_level;
 pub(crate) mod replica;

@@ -63,7 +63,9 @@ use self::device::Folder;
 use self::directory::Directory;
 use self::format::Format;
 use self::log_storage::LogStorage;
+use crate::peers::files::SETTINGS;
 use crate::peers::register::OnDisk;
+use crate::peers::settings::Settings;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::record::{MachineState, Record};
 use crate::storage::{FetchFuture, Lookup, Storage, Stretch, WriteProgress};
@@ -273,6 +275,14 @@ impl Storage for DiskStorage {
 
     fn syncs(&self) -> Syncs {
         self.log.syncs()
+    }
+
+    fn saved_settings(&self) -> Option<String> {
+        self.register().saved_settings().map(Settings::print)
+    }
+
+    fn save_settings(&self, settings: &str) -> io::Result<()> {
+        self.register().save(SETTINGS, settings).map_err(io::Error::other)
     }
 
     async fn close(self) {

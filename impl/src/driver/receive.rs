@@ -57,12 +57,13 @@ impl<H: NodeHost> Driver<H> {
     }
 
     fn pass_to_protocol(&mut self, packet: Packet) -> Result<(), StopReason> {
-        let Packet { envelope, records, state } = packet;
+        let Packet { mut envelope, records, state } = packet;
         if let Body::SnapshotCopy(_) = envelope.message.body {
             return self.receive_copy(envelope);
         }
 
         self.members.received(&self.node, &envelope.message);
+        self.members.agreement.limit_lease(&mut envelope);
         let source = match state {
             Some(bytes) => ContentSource::Snapshot(bytes),
             None if records.is_empty() => ContentSource::Protocol,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::future;
+use std::io;
 use std::iter;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
@@ -34,6 +35,7 @@ struct SharedDisk {
 struct DiskState {
     durable: Durable,
     contents: DiskContents,
+    settings: Option<String>,
     /// Incremented whenever the disk is opened or crashes. Only the latest opening may write.
     opening: u64,
     syncs: u64,
@@ -52,6 +54,7 @@ impl MemoryDisk {
         let state = DiskState {
             durable: Durable::genesis(configuration),
             contents: DiskContents::default(),
+            settings: None,
             opening: 0,
             syncs: 0,
             stalled: false,
@@ -212,6 +215,15 @@ impl Storage for MemoryStorage {
 
     fn fetch(&self, stretch: Stretch) -> FetchFuture {
         Box::pin(future::ready(self.contents.stretch(stretch)))
+    }
+
+    fn saved_settings(&self) -> Option<String> {
+        self.disk.platter.lock().settings.clone()
+    }
+
+    fn save_settings(&self, settings: &str) -> io::Result<()> {
+        self.disk.platter.lock().settings = Some(settings.to_owned());
+        Ok(())
     }
 
     async fn close(self) {

@@ -60,7 +60,9 @@ pub struct Builder {
     pub(crate) stamper: Option<Stamper>,
     /// A test's cluster also starts a state machine that lacks its stamp.
     pub(crate) may_lack_stamp: bool,
-    /// [`Builder::open`] has stored the first state, if the directory was new.
+    /// In some tests, a lease needs no letter from the peers.
+    pub(crate) trusts_promises: bool,
+    /// [`Builder::open`] has saved the settings. It has also stored the first state, if the directory was new.
     pub(super) has_opened_directory: bool,
     pub(crate) verify: Verify,
     pub(super) first_state: FirstState,
@@ -102,6 +104,7 @@ impl Builder {
             preferred: PreferredLeaders::default(),
             stamper: None,
             may_lack_stamp: false,
+            trusts_promises: false,
             has_opened_directory: false,
             verify: Verify::Off,
             first_state: FirstState::Unowned,
@@ -113,9 +116,9 @@ impl Builder {
 
     /// Sets the protocol's parameters. [`Params::with_lease`] enables reads without a network round trip.
     ///
-    /// With [`Builder::open`], you can change them node by node. Lease reads ask a quorum while a member
-    /// has another election timeout, or no lease. With a transport or a storage of your own, all nodes
-    /// need the same election timeout.
+    /// You can change them node by node. Lease reads may ask a quorum while a member has another election
+    /// timeout, or no lease. A lease needs a transport that carries [letters](crate::transport::Wire::letters),
+    /// and a storage that [saves settings](crate::storage::Storage::save_settings).
     #[must_use]
     pub fn params(self, params: Params) -> Builder {
         Builder { params, ..self }

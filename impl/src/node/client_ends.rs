@@ -11,7 +11,7 @@ use crate::client::comparing::{self, ComparisonWatch};
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
-use crate::client::{membership, raise_level, typed_first_state};
+use crate::client::{membership, promises, raise_level, typed_first_state};
 use crate::driver::clients::reads::ReadPath;
 use crate::driver::control::Control;
 use crate::driver::errors::StopReason;
@@ -23,6 +23,7 @@ use crate::machine::pending::Proposer;
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::machine::typed::TypedParts;
+use crate::peers::settings::promise_of;
 use crate::storage::record::Payload;
 use crate::telemetry::vitals::VitalsWatch;
 use crate::transport::forward::{Forwarder, OwnNode};
@@ -116,6 +117,7 @@ impl ClientEnds {
             verify_error: Arc::clone(&driver.verifier.error),
             exporter: applier.exporter.clone(),
             is_durable: driver.delivery.is_durable(),
+            promise: promise_of(&driver.protocol.params),
             typed,
             sessions,
         };
@@ -124,6 +126,9 @@ impl ClientEnds {
         raise_level::start(&handle);
         typed_first_state::start(&handle);
         comparing::start(&handle);
+        if let Some(confirmed) = driver.members.confirmed_promises() {
+            promises::start(&handle, confirmed, &driver.protocol.params, Arc::clone(&driver.clock));
+        }
         let election_timeout = Duration::from_nanos(driver.protocol.params.election_timeout.0);
         membership::serve(&handle, election_timeout, driver.lost_state.founders.clone());
         handle

@@ -58,6 +58,12 @@ pub enum StartError {
          every node without leases, or choose another clock"
     )]
     ClockStops,
+    /// The storage has failed to save the node's settings, or has not returned them unchanged.
+    #[error(
+        "the storage does not keep the node's settings: {0}. Check the disk and its free space, then \
+         start the node again"
+    )]
+    Settings(String),
     /// The state machine [needs a stamp](StateMachine::needs_stamp), and the builder has none.
     #[error(
         "the state machine relies on the leader's stamp, but this node would stamp no command, so time \
@@ -152,7 +158,8 @@ pub struct RunningNode {
 
 impl Builder {
     /// Starts the node on the current tokio runtime. The node continues from what its storage
-    /// recovered. The call blocks while another thread restores the state machine.
+    /// recovered. The call blocks while another thread restores the state machine. If the node's last run had
+    /// leases and a longer election timeout, the call also waits for the difference.
     ///
     /// # Errors
     /// * [`StartError::Params`] if [`Params::validate`](quorate_spec::Params::validate) fails.
@@ -160,6 +167,7 @@ impl Builder {
     /// * [`StartError::NotCreated`] for an empty [`DiskStorage`](crate::disk::DiskStorage) with a transport of your
     ///   own, or with a machine that holds data. A new node needs [`Builder::create_directory`] first.
     /// * [`StartError::ClockStops`] if the clock is unsuitable for a lease.
+    /// * [`StartError::Settings`] if the storage fails to keep the settings that a lease needs.
     /// * [`StartError::WrongStore`] and [`StartError::OtherType`] if the stored state is not this node's or this type's.
     /// * [`StartError::NoStamp`] if the state machine needs a stamp, and gets none.
     /// * [`StartError::StateMissing`] and [`StartError::NotRestored`] if the storage is damaged or
@@ -181,7 +189,7 @@ impl Builder {
     pub(crate) fn start_with_threads<S: Storage, M: StateMachine>(
         mut self,
         threads: impl NodeHost,
-        storage: S,
+        mut storage: S,
         wire: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
@@ -193,6 +201,10 @@ impl Builder {
         self.owner =
             disk.map(|disk| StoreOwner { directory: disk.identity(), stage: StoreStage::Running });
         self.adopt_level(&machine);
+        if !self.has_opened_directory {
+            self.validate()?;
+            self.reconcile_any(&mut storage)?;
+        }
 
         // The machine may block while it restores its state, which tokio forbids on the threads of its tasks.
         let runtime = tokio::runtime::Handle::try_current();

@@ -16,6 +16,7 @@ use crate::machine::first_state::{FirstState, SKIPPED_INDICES};
 use crate::machine::replaced_state::ReplacedState;
 use crate::machine::sessions::Sessions;
 use crate::peers::Register;
+use crate::peers::files::SETTINGS;
 use crate::storage::Storage;
 use crate::transport::Wire;
 
@@ -166,7 +167,8 @@ fn is_empty(disk: &DiskStorage, origin: Option<Origin>) -> bool {
 }
 
 fn not_created(directory: &Path) -> StartError {
-    // If this fails, `create_directory` names the directory that is in its way.
+    // If this fails, `create_directory` names the directory that is in its way. The node has promised nothing yet.
+    let _ = std::fs::remove_file(directory.join(SETTINGS));
     let _ = undo_creation(directory);
     StartError::NotCreated(directory.to_path_buf())
 }

@@ -29,7 +29,8 @@ use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
 use crate::machine::snapshots::SnapshotResult;
 use crate::peers::AddressBook;
-use crate::peers::settings::{Settings, Timing};
+use crate::peers::promise::confirmed::ConfirmedPromises;
+use crate::peers::settings::{Settings, Timing, promise_of};
 use crate::runtime::host::NodeHost;
 use crate::runtime::random::SplitMix;
 use crate::storage::fetches::Fetches;
@@ -202,7 +203,7 @@ impl NodeParts {
         delivery: ApplyQueue,
         control: mpsc::WeakSender<Control>,
     ) -> Driver<H> {
-        let Builder { id, limits, clock, scrub, past, .. } = self.settings;
+        let Builder { id, limits, clock, scrub, past, trusts_promises, .. } = self.settings;
         let StartedProtocol { protocol, node, random, now } = self.started;
         let metrics = &self.observer.metrics;
         let outbox =
@@ -219,10 +220,13 @@ impl NodeParts {
         let run = host.unique();
         let stored = delivery.is_durable().then(|| self.published.last_applied());
         let earlier_reads = EarlierReadsSearch::new(&node, stored, &protocol.params, now);
+        let doubts_promises = protocol.params.lease.is_some() && !trusts_promises;
+        let confirmed =
+            doubts_promises.then(|| ConfirmedPromises::new(promise_of(&protocol.params)));
 
         Driver {
             clients: Clients::new(run, earlier_reads, self.published, self.first_view),
-            members: MemberWatch::new(&node, run, self.book),
+            members: MemberWatch::new(&node, run, self.book, confirmed),
             snapshots: Snapshots::new(node.log().base().index),
             stuck: StuckWatch::new(&protocol.params, now),
             fetches: Fetches::new(&limits),

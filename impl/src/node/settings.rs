@@ -1,8 +1,12 @@
 //! Keeps a restart with other settings from breaking what the node has promised or applied.
 
+use std::future::ready;
+use std::io;
+
 use quorate_spec::{Duration, Index};
 use tracing::{info, warn};
 
+use super::StartError;
 use super::builder::Builder;
 use super::open::on_a_thread;
 use crate::disk::{DiskStorage, OpenError};
@@ -10,6 +14,7 @@ use crate::peers::files::SETTINGS;
 use crate::peers::promise::{PromiseAction, PromiseEvent, PromiseKeeper};
 use crate::peers::settings::Settings;
 use crate::runtime::clock::{Clock, MonotonicClock};
+use crate::runtime::host::off_runtime;
 use crate::storage::Storage;
 
 impl Builder {
@@ -19,6 +24,43 @@ impl Builder {
         let save = |settings| save(storage, settings);
         let last_entry = storage.recovered().log.last().index;
         self.reconcile_with(saved, last_entry, &MonotonicClock::new(), save).await
+    }
+
+    /// Like [`Builder::reconcile`], for [`Builder::start`]. It blocks, and saves nothing for a node that never had leases.
+    pub(super) fn reconcile_any(&mut self, storage: &mut impl Storage) -> Result<(), StartError> {
+        let saved = storage.saved_settings();
+        if saved.is_none() && self.params.lease.is_none() {
+            return Ok(());
+        }
+        let damaged = || StartError::Settings("the saved text is damaged".to_owned());
+        let saved = saved.map(|text| Settings::parse(&text).ok_or_else(damaged)).transpose()?;
+
+        let builder = &mut *self;
+        let reconciled = off_runtime(move || {
+            let last_entry = storage.recovered().log.last().index;
+            let save = |settings: Settings| ready(storage.save_settings(&settings.print()));
+            // The caller's runtime may have only the thread that waits here.
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+            runtime.block_on(builder.reconcile_with(
+                saved,
+                last_entry,
+                &MonotonicClock::new(),
+                save,
+            ))
+        });
+
+        match reconciled {
+            Err(error) if error.kind() == io::ErrorKind::Unsupported && saved.is_none() => {
+                warn!(
+                    node = %self.id,
+                    "the storage cannot save this node's election timeout, so the node runs without leases. \
+                     Implement `Storage::save_settings` and `Storage::saved_settings`"
+                );
+                self.params.lease = None;
+                Ok(())
+            }
+            reconciled => reconciled.map_err(|error| StartError::Settings(error.to_string())),
+        }
     }
 
     /// The part of [`Builder::reconcile`] that the simulation runs too, with its own clock and disk.
@@ -79,6 +121,6 @@ async fn save(storage: &DiskStorage, settings: Settings) -> Result<(), OpenError
     saved.map_err(|error| OpenError::Io {
         action: "write",
         path: storage.path().join(SETTINGS),
-        source: std::io::Error::other(error),
+        source: io::Error::other(error),
     })
 }

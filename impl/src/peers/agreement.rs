@@ -13,6 +13,8 @@ use super::settings::{Settings, Timing};
 pub(crate) struct Standing {
     /// The peers that would apply other commands than this node.
     pub(crate) other_sessions: BTreeSet<NodeId>,
+    /// The peers that have named their settings.
+    pub(crate) introduced: BTreeSet<NodeId>,
     /// The latest committed configuration without this node that a peer has named.
     pub(crate) dismissed_at: Index,
     /// The nodes on old copies of their directories, which may include this one.
@@ -63,7 +65,12 @@ impl Agreement {
 
     pub(super) fn standing(&self, old_copies: BTreeSet<NodeId>) -> Standing {
         let others = self.peers.keys().copied().filter(|id| self.refusal(*id).is_some());
-        Standing { other_sessions: others.collect(), dismissed_at: self.dismissed_at, old_copies }
+        Standing {
+            other_sessions: others.collect(),
+            introduced: self.peers.keys().copied().collect(),
+            dismissed_at: self.dismissed_at,
+            old_copies,
+        }
     }
 
     /// Why this node ignores the peer's packets, if it does.

@@ -20,8 +20,10 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn new(params: &Params, limits: SessionLimits) -> Settings {
         let SessionLimits { sessions, open_commands, answer_bytes } = limits;
-        let promise = params.lease.map_or(0, |_| params.election_timeout.0);
-        Settings { promise, sessions: [sessions, open_commands, answer_bytes] }
+        Settings {
+            promise: promise_of(params).0,
+            sessions: [sessions, open_commands, answer_bytes],
+        }
     }
 
     pub(crate) fn promise(self) -> Duration {
@@ -41,7 +43,7 @@ impl Settings {
         ))
     }
 
-    pub(super) fn parse(text: &str) -> Option<Settings> {
+    pub(crate) fn parse(text: &str) -> Option<Settings> {
         let mut values = text.lines().skip(1).map(|line| Some(line.split_once(' ')?.1));
         let promise = values.next()??.parse().ok()?;
         let mut limit = || values.next()??.parse().ok();
@@ -50,6 +52,11 @@ impl Settings {
         // Printing the settings again checks the rest of the text, with its checksum.
         if settings.print() == text { Some(settings) } else { None }
     }
+}
+
+/// How long the promise of a node with these parameters supports a lease.
+pub(crate) fn promise_of(params: &Params) -> Duration {
+    params.lease.map_or(Duration(0), |_| params.election_timeout)
 }
 
 /// A node's timers, in nanoseconds. They may differ from node to node, but a follower must outwait its leader's heartbeat.

@@ -25,6 +25,10 @@ impl Members {
         *lock(&self.ids) = ids;
     }
 
+    pub(crate) fn ids(&self) -> BTreeSet<NodeId> {
+        lock(&self.ids).clone()
+    }
+
     pub(crate) fn contains(&self, id: NodeId) -> bool {
         lock(&self.ids).contains(&id)
     }

@@ -41,6 +41,10 @@ pub(crate) enum Safeguard {
     ComparesPromises,
     /// Nor does it while an answer under that promise may support the lease.
     OutwaitsOtherPromise,
+    /// A promise that a letter has confirmed supports no lease that begins after the leader's question.
+    EndsLeaseWithConfirmation,
+    /// A letter from a later term confirms no promise.
+    ConfirmsOnlyInTerm,
     /// A snapshot neither overtakes its sender's introduction, nor counts as evidence about a run.
     IntroducesBeforeSnapshots,
     /// A node takes the directories of its future members from the cluster.

@@ -8,6 +8,7 @@ pub(crate) mod space;
 pub(crate) mod state;
 pub(crate) mod stored_files;
 
+use std::io;
 use std::pin::Pin;
 
 use quorate_spec::{Durable, EntryId, Index, Persist, WriteId};
@@ -90,6 +91,23 @@ pub trait Storage: Send + 'static {
     /// storage that does not measure it.
     fn syncs(&self) -> Syncs {
         Syncs::default()
+    }
+
+    /// The text that [`Storage::save_settings`] had saved when the disk was opened, if any.
+    fn saved_settings(&self) -> Option<String> {
+        None
+    }
+
+    /// Replaces a short text as a whole, and returns once the new text is durable. A node with leases calls this
+    /// method while it starts. The text lets a later run with a shorter election timeout keep this run's promise
+    /// not to vote.
+    ///
+    /// # Errors
+    /// The default returns [`io::ErrorKind::Unsupported`]. The node then runs without leases, and says so.
+    /// After any other error, the node does not start.
+    fn save_settings(&self, settings: &str) -> io::Result<()> {
+        let _ = settings;
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Finishes every submitted write, unless one fails, then releases the disk.

@@ -61,6 +61,15 @@ impl Promise {
 }
 
 impl Builder {
+    /// Lets a lease rest on peers that have not confirmed their promises. Only for the tests of this crate that play
+    /// the peers themselves.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn trusting_promises(mut self) -> Builder {
+        self.trusts_promises = true;
+        self
+    }
+
     /// Like [`Builder::start`], but the node breaks this promise. Only for the tests of this crate.
     #[doc(hidden)]
     pub fn start_breaking(

@@ -65,7 +65,12 @@ fn start(id: NodeId, bug: Bug, network: &Network, folder: &Path) -> (RunningNode
     let params = Params::new(span(Duration::from_millis(200)), span(Duration::from_millis(20)));
     let builder = Builder::new(id).params(params.with_lease(100, span(Duration::from_millis(1))));
     let (disk, wire) = (MemoryDisk::new(Configuration::of(ALL)), network.attach(id, 64));
-    let node = builder.verify(folder).start_in(bug, Box::new(disk.open()), wire, NoState);
+    let node = builder.trusting_promises().verify(folder).start_in(
+        bug,
+        Box::new(disk.open()),
+        wire,
+        NoState,
+    );
     (node.expect("the parameters are valid"), disk)
 }
 

@@ -54,7 +54,7 @@ pub struct Wire {
     pub transport: Arc<dyn Transport>,
     /// Receives packets.
     pub packets: Inbox<Packet>,
-    /// Receives letters, with their senders. Without it, only the leader accepts proposals.
+    /// Receives letters, with their senders. Without it, only the leader accepts proposals, and lease reads ask a quorum.
     pub letters: Option<Inbox<(NodeId, Payload)>>,
 }
 
@@ -68,7 +68,7 @@ pub type Disconnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// may arrive twice, changed, or at another node. A packet with a snapshot may arrive later than
 /// others: it is long, and nothing should wait behind it.
 ///
-/// Only the built-in transport refuses an old copy, and compares the settings of peers. With your own, a new node
+/// Only the built-in transport refuses an old copy, and compares the session limits of peers. With your own, a new node
 /// needs [`Builder::create_directory`](crate::Builder::create_directory). `docs/embed/transport.md` lists your duties.
 ///
 /// [`conformance`] checks a transport of your own.

@@ -215,6 +215,7 @@ impl Solo {
         };
         let wire = Wire { transport: Arc::new(transport), packets, letters: None };
         let builder = Builder::new(ME).params(params).limits(limits).clock(clock.clone()).seed(7);
+        let builder = builder.trusting_promises();
         let node = match broken {
             Some(promise) => builder.start_breaking(promise, storage, wire, machine)?,
             None => builder.start(storage, wire, machine)?,

@@ -117,6 +117,14 @@ impl Storage for WatchedStorage {
         })
     }
 
+    fn saved_settings(&self) -> Option<String> {
+        self.storage.saved_settings()
+    }
+
+    fn save_settings(&self, settings: &str) -> std::io::Result<()> {
+        self.storage.save_settings(settings)
+    }
+
     async fn close(self) {
         self.storage.close().await;
     }

@@ -1,10 +1,14 @@
 //! Keeps a node safe among peers with other settings. It only takes things away that the protocol may lose
 //! anyway: a peer's packets, and the lease.
 
-use quorate_spec::{Instant, Node, NodeId};
+use std::sync::{Arc, Mutex};
 
+use quorate_spec::{Envelope, Instant, Node, NodeId};
+
+use crate::peers::promise::confirmed::ConfirmedPromises;
 use crate::peers::promise::{PromiseAction, PromiseEvent};
 use crate::peers::{AddressBook, Standing};
+use crate::runtime::lock::lock;
 use crate::runtime::safeguards::Safeguard;
 
 /// The driver's copy of what the peers have said. A peer names its settings before its first packet.
@@ -13,11 +17,14 @@ pub(crate) struct PeerAgreement {
     /// See [`AddressBook::has_changed`].
     changes: u64,
     pub(super) standing: Standing,
+    /// What the peers without a handshake have said in letters. `None` for a node without leases.
+    pub(super) confirmed: Option<Arc<Mutex<ConfirmedPromises>>>,
 }
 
 impl PeerAgreement {
-    pub(crate) fn new(book: Option<AddressBook>) -> PeerAgreement {
-        PeerAgreement { book, changes: 0, standing: Standing::default() }
+    pub(crate) fn new(book: Option<AddressBook>, confirmed: Option<ConfirmedPromises>) -> Self {
+        let confirmed = confirmed.map(|it| Arc::new(Mutex::new(it)));
+        PeerAgreement { book, changes: 0, standing: Standing::default(), confirmed }
     }
 
     /// Reads what the peers have said by now.
@@ -46,7 +53,16 @@ impl PeerAgreement {
         self.book.as_ref().is_some_and(|book| book.objection_to(id).is_some())
     }
 
-    /// Whether all members keep the promise that the lease assumes.
+    /// Lets a peer without a handshake support only as much of a lease as its letters have confirmed.
+    pub(crate) fn limit_lease(&self, envelope: &mut Envelope) {
+        if let Some(confirmed) = &self.confirmed
+            && !self.standing.introduced.contains(&envelope.from)
+        {
+            lock(confirmed).limit(envelope);
+        }
+    }
+
+    /// Whether all members with a handshake keep the promise that the lease assumes.
     pub(crate) fn allows_lease(&self, node: &Node, now: Instant) -> bool {
         let event = PromiseEvent::Publishing(now, node.log().configuration());
         self.book.as_ref().is_none_or(|it| it.keep_promises(event) == PromiseAction::Proceed)

@@ -4,7 +4,7 @@ mod agreement;
 mod old_copies;
 mod removal;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use quorate_spec::{Envelope, Instant, Message, Node, Params};
 
@@ -13,6 +13,7 @@ use self::old_copies::OldCopyWatch;
 use self::removal::RemovalWatch;
 use crate::peers::AddressBook;
 use crate::peers::admission::Ruling;
+use crate::peers::promise::confirmed::ConfirmedPromises;
 use crate::runtime::members::Members;
 
 /// What the driver knows of the members, beyond the protocol's configuration.
@@ -24,17 +25,27 @@ pub(crate) struct MemberWatch {
 
 impl MemberWatch {
     /// `run` differs each time that the node starts.
-    pub(crate) fn new(node: &Node, run: u64, book: Option<AddressBook>) -> MemberWatch {
+    pub(crate) fn new(
+        node: &Node,
+        run: u64,
+        book: Option<AddressBook>,
+        confirmed: Option<ConfirmedPromises>,
+    ) -> MemberWatch {
         MemberWatch {
             removal: RemovalWatch::new(node, book.clone()),
             old_copies: OldCopyWatch::new(node, run, book.clone()),
-            agreement: PeerAgreement::new(book),
+            agreement: PeerAgreement::new(book, confirmed),
         }
     }
 
     /// The members as clients see them.
     pub(crate) fn shown(&self) -> &Arc<Members> {
         &self.removal.members
+    }
+
+    /// Where the peers' letters about their promises go. `None` if the node needs none.
+    pub(crate) fn confirmed_promises(&self) -> Option<Arc<Mutex<ConfirmedPromises>>> {
+        self.agreement.confirmed.clone()
     }
 
     /// Whether this node was removed, or runs on an old copy of its directory.

@@ -1,8 +1,10 @@
 //! Keeps leases safe while nodes restart with other settings. `model.rs` checks this together with the protocol.
 //!
 //! A lease assumes that each member's promise not to vote is as long as the leader's own. So a node outwaits a
-//! longer promise of its last run, and a leader uses no lease that a different promise may support.
+//! longer promise of its last run, and a leader uses no lease that a different promise may support. Peers name
+//! their promises in the handshake of the built-in transport. `confirmed.rs` covers every other transport.
 
+pub(crate) mod confirmed;
 #[cfg(test)]
 mod model;
 
@@ -26,7 +28,7 @@ pub(crate) struct PromiseKeeper {
 pub(crate) enum PromiseEvent<'a> {
     /// The node has not started yet. Its directory has this promise, and it has waited this long.
     Starting { saved: Duration, waited: Duration },
-    /// A peer has named its promise, before its first packet. Early releases name none.
+    /// A peer has named its promise, before its first packet. Without one, `confirmed.rs` applies.
     Told(NodeId, Option<Duration>),
     /// The node is about to show a new view to its readers.
     Publishing(Instant, &'a Configuration),

@@ -3,6 +3,8 @@
 //! A leader of three voters hears only one follower, whose answers may be late. The follower restarts with any
 //! settings, also during a start. The third voter may ask for its vote at any time. All clocks are exact: the
 //! protocol's own slices check drift. The follower stays a voter, or leaves in a joint configuration.
+//!
+//! The follower names its promise in a handshake, or in letters. A letter may be late or lost, whatever the packets do.
 
 use quorate_spec::{
     Body, Configuration, Durable, Duration, Effects, Envelope, Input, Instant, Limit, Message,
@@ -10,6 +12,7 @@ use quorate_spec::{
 };
 use stateright::{Model, Property};
 
+use super::confirmed::{ConfirmedPromises, PromiseAnswer, PromiseQuestion};
 use super::{PromiseAction, PromiseEvent, PromiseKeeper};
 use crate::peers::settings::Settings;
 use crate::runtime::limits::SessionLimits;
@@ -62,10 +65,39 @@ enum Follower {
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+struct Letters {
+    confirmed: ConfirmedPromises,
+    /// The question that is on its way, and its answer once the follower has given one.
+    question: Option<PromiseQuestion>,
+    answer: Option<PromiseAnswer>,
+}
+
+impl Letters {
+    fn new() -> Letters {
+        let confirmed = ConfirmedPromises::new(LEADERS.promise());
+        Letters { confirmed, question: None, answer: None }
+    }
+
+    /// Moves all instants back by these ticks. Forgets each question that is too old to support a lease.
+    fn rebase(&mut self, ticks: u64) {
+        let shift = |at: &mut Instant| {
+            at.0 -= ticks;
+            at.0 > BEGIN - LEADERS.ticks
+        };
+        self.confirmed.asked_at.retain(|_, at| shift(at));
+        if self.question.take_if(|it| !shift(&mut it.asked_at)).is_some() {
+            self.answer = None;
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Pair {
     now: u64,
     leader: Node,
     keeper: PromiseKeeper,
+    /// `None` on a transport with handshakes.
+    letters: Option<Letters>,
     shown_lease: Option<Instant>,
     /// The answer in the leader's inbox.
     inbox: Option<Envelope>,
@@ -84,6 +116,9 @@ enum Action {
     Heartbeat,
     Introduce,
     TakeAnswer,
+    SendLetter,
+    AnswerLetter,
+    TakeLetter,
     Restart(Timeout),
     ContinueStart,
     VoteForThird,
@@ -110,12 +145,16 @@ impl Pair {
                 self.inbox = timeout.step(node, now, Input::Receive(request));
                 self.apply(Action::Introduce);
             }
-            (Action::Introduce, Follower::Running(_)) => {
+            (Action::Introduce, Follower::Running(_)) if self.letters.is_none() => {
                 self.keeper.step(PromiseEvent::Told(VOTERS[1], Some(timeout.promise())));
                 self.has_differed |= timeout != LEADERS;
             }
             (Action::TakeAnswer, _) => {
-                LEADERS.step(&mut self.leader, now, Input::Receive(self.inbox.take()?));
+                let mut reply = self.inbox.take()?;
+                if let Some(letters) = &self.letters {
+                    letters.confirmed.limit(&mut reply);
+                }
+                LEADERS.step(&mut self.leader, now, Input::Receive(reply));
                 let event =
                     PromiseEvent::Publishing(Instant(now), self.leader.log().configuration());
                 let is_shown = self.keeper.step(event) == PromiseAction::Proceed;
@@ -153,6 +192,27 @@ impl Pair {
                 (reply == Body::RequestVoteReply { granted: true }).then_some(())?;
                 self.has_voted = true;
             }
+            _ => return self.move_letter(action),
+        }
+        Some(())
+    }
+
+    fn move_letter(&mut self, action: Action) -> Option<()> {
+        let letters = self.letters.as_mut()?;
+        match (action, &self.follower) {
+            (Action::SendLetter, _) => {
+                let term = self.leader.current_term();
+                letters.question = Some(PromiseQuestion { asked_at: Instant(self.now), term });
+                letters.answer = None;
+            }
+            (Action::AnswerLetter, Follower::Running(node)) if letters.question.is_some() => {
+                let promise = self.timeout.promise();
+                letters.answer.get_or_insert(PromiseAnswer { promise, term: node.current_term() });
+            }
+            (Action::TakeLetter, _) => {
+                let answer = letters.answer.take()?;
+                letters.confirmed.answered(VOTERS[1], letters.question.take()?, answer);
+            }
             _ => return None,
         }
         Some(())
@@ -178,6 +238,7 @@ impl Pair {
         self.inbox.iter_mut().for_each(|it| it.message.rebase(now, begin));
         // An older answer supports no lease.
         self.inbox.take_if(|it| it.message.stamp.sent <= Some(Instant(BEGIN - LEADERS.ticks)));
+        self.letters.iter_mut().for_each(|it| it.rebase(now.0 - BEGIN));
         self.shown_lease = self.shown_lease.map(shift).filter(|end| *end > begin);
         (self.keeper.no_lease_until, self.now) = (shift(self.keeper.no_lease_until), BEGIN);
     }
@@ -186,6 +247,7 @@ impl Pair {
 struct Restarts {
     restarts: u8,
     timeouts: &'static [u64],
+    has_handshake: bool,
 }
 
 impl Model for Restarts {
@@ -199,6 +261,7 @@ impl Model for Restarts {
             now: BEGIN,
             leader: start(0),
             keeper: PromiseKeeper::new(LEADERS.promise()),
+            letters: if self.has_handshake { None } else { Some(Letters::new()) },
             shown_lease: None,
             inbox: None,
             follower: Follower::Running(start(1)),
@@ -224,6 +287,7 @@ impl Model for Restarts {
     fn actions(&self, pair: &Pair, actions: &mut Vec<Action>) {
         use Action::*;
         actions.extend([Tick, Heartbeat, Introduce, TakeAnswer, ContinueStart, VoteForThird]);
+        actions.extend([SendLetter, AnswerLetter, TakeLetter]);
         for ticks in self.timeouts.iter().copied().filter(|_| pair.restarts > 0) {
             actions.extend([true, false].map(|has_leases| Restart(Timeout { ticks, has_leases })));
         }
@@ -270,7 +334,8 @@ impl NodeModel for Restarts {
     }
 }
 
-const SMALL: Restarts = Restarts { restarts: 3, timeouts: &[1, 3] };
+const SMALL: Restarts = Restarts { restarts: 3, timeouts: &[1, 3], has_handshake: true };
+const BY_LETTERS: Restarts = Restarts { restarts: 2, has_handshake: false, ..SMALL };
 
 #[test]
 fn a_lease_is_safe_across_restarts_with_any_settings() {
@@ -278,19 +343,37 @@ fn a_lease_is_safe_across_restarts_with_any_settings() {
 }
 
 #[test]
+fn a_lease_is_safe_without_a_handshake() {
+    holds(BY_LETTERS);
+}
+
+#[test]
 #[ignore = "a long search: run `.ci/long decisions`"]
 fn larger_bounds() {
-    holds(Restarts { restarts: 6, timeouts: &[1, 2, 3, 4, 6] });
+    holds(Restarts { restarts: 6, timeouts: &[1, 2, 3, 4, 6], ..SMALL });
+    holds(Restarts { restarts: 3, timeouts: &[1, 2, 3, 4], ..BY_LETTERS });
 }
 
 #[test]
 fn mutant_starts_at_once() {
     breaks(SMALL, Safeguard::OutwaitsPromise, LEASE_IS_SAFE);
+    breaks(BY_LETTERS, Safeguard::OutwaitsPromise, LEASE_IS_SAFE);
 }
 
 #[test]
 fn mutant_ignores_the_settings_of_its_members() {
     breaks(SMALL, Safeguard::ComparesPromises, LEASE_IS_SAFE);
+    breaks(BY_LETTERS, Safeguard::ComparesPromises, LEASE_IS_SAFE);
+}
+
+#[test]
+fn mutant_trusts_a_letter_for_ever() {
+    breaks(BY_LETTERS, Safeguard::EndsLeaseWithConfirmation, LEASE_IS_SAFE);
+}
+
+#[test]
+fn mutant_trusts_a_letter_from_a_later_term() {
+    breaks(BY_LETTERS, Safeguard::ConfirmsOnlyInTerm, LEASE_IS_SAFE);
 }
 
 #[test]

@@ -140,6 +140,8 @@ async fn start(
         .scrub_period(std::time::Duration::ZERO)
         .preferred_leaders((plan.preferred)(id));
     builder.stamper = workload.stamper(world, id);
+    // Timeouts differ only in the runs that have handshakes.
+    builder.trusts_promises = true;
     if plan.broken.is_none() {
         // This also checks requests and starts. A broken promise is for the cluster's claims to find.
         builder.verify = Verify::WithoutFile;
