@@ -11,5 +11,3 @@ pub mod explorer;
 pub mod lab;
 pub mod ledger;
 pub mod plot;
-#[doc(hidden)]
-pub mod vetted;

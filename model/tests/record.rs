@@ -9,7 +9,7 @@ use std::process::Command;
 
 use quorate_checker::slices::{self, counts};
 use quorate_model::ledger::results::{MODEL, Record, RecordedResult, ResultFile, SPECIFICATION};
-use quorate_model::vetted::{CLAIMS, are_vetted};
+use quorate_model::ledger::vetted::{CLAIMS, are_vetted};
 use quorate_testbed::server::narrate::grouped;
 use tempfile::TempDir;
 
@@ -125,7 +125,7 @@ fn the_claims_are_the_vetted_ones() {
     assert!(
         are_vetted(CLAIMS),
         "A claim has changed, so each pass is searched again without symmetry. If all claims meet the \
-         rule in model/src/vetted.rs, set VETTED there to {CLAIMS}."
+         rule in model/src/ledger/vetted.rs, set VETTED there to {CLAIMS}."
     );
 }
 

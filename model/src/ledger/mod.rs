@@ -20,6 +20,7 @@ pub mod results;
 mod text;
 mod topics;
 pub mod unrefined;
+pub mod vetted;
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

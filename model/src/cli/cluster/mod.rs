@@ -13,7 +13,7 @@ use quorate_checker::slices::{self, custom::ClusterSettings};
 use quorate_checker::state_space::slice::Slice;
 use quorate_checker::{CheckOutcome, ClusterCheck, SettingError};
 use quorate_model::ledger::results::Record;
-use quorate_model::vetted::{CLAIMS, are_vetted};
+use quorate_model::ledger::vetted::{CLAIMS, are_vetted};
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::{Mutation, claim_of_actor_property};
 
