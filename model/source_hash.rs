@@ -43,6 +43,7 @@ const UNHASHED: &[&str] = &[
     "actors/search/coverage.rs",
     "actors/walk/",
     "actors/program/",
+    "actors/symbolic/tests/",
 ];
 
 /// Every source file below this folder. The names begin with `name`.
@@ -68,7 +69,7 @@ pub(crate) fn hashes(sources: &Sources) -> [String; 2] {
     ]
 }
 
-/// The hash of the actor model, with the monitor that judges its steps.
+/// The hash of the actor model, with its table of steps and the monitor that judges its steps.
 pub(crate) fn hash_of_actors(sources: &Sources) -> String {
     hash(sources, |name| name.starts_with("actors/") || name.starts_with("spec/monitor/"))
 }

@@ -83,7 +83,8 @@ fn the_table_of_scenarios_has_the_recorded_counts() {
     let deep = searches(&read(DEEP));
     let mut page = read(PAGE);
 
-    for search in searches(&read(DEFAULT)) {
+    // The scenarios of the symbolic search have no rows of their own.
+    for search in searches(&read(DEFAULT)).into_iter().filter(|it| it["states_as_text"].is_null()) {
         let name = search["name"].as_str().unwrap();
         let row = page.lines().find(|line| line.starts_with(&format!("| `{name}` |")));
         let row = row.unwrap_or_else(|| panic!("add a row for `{name}` to {PAGE}"));

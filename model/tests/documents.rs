@@ -164,7 +164,11 @@ fn without_time(line: &str) -> String {
 fn with_any_number_of_states(shown: &str) -> String {
     let is_in_number = |it: char| it.is_ascii_digit() || it == ',';
     let parts = shown.split(" states").map(|part| part.trim_end_matches(is_in_number));
-    Vec::from_iter(parts).join("… states")
+    let any_states = Vec::from_iter(parts).join("… states");
+
+    // Such a property also keeps the symbolic searches out of the check.
+    let parts = any_states.split(" scenarios that").map(|part| part.trim_end_matches(is_in_number));
+    Vec::from_iter(parts).join("… scenarios that")
 }
 
 /// Whether the text is as shown, where `…` stands for anything.

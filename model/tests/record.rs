@@ -105,10 +105,12 @@ fn the_actor_models_hash_changes_with_a_property_or_the_monitor_but_not_with_its
     let model = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut sources = source_hash::read("spec", &model.join("../spec/src"));
     sources.extend(source_hash::read("actors", &model.join("actors/src")));
+    sources.extend(source_hash::read("actors/symbolic", &model.join("symbolic/src")));
 
     for (file, changes) in [
         ("actors/properties.rs", true),
         ("actors/monitor.rs", true),
+        ("actors/symbolic/table.rs", true),
         ("spec/monitor/mod.rs", true),
         ("actors/results/report.rs", false),
     ] {

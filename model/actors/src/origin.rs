@@ -7,13 +7,15 @@ use std::ptr::fn_addr_eq;
 use stateright::Property;
 
 use crate::names::is_same;
-use crate::{RaftModel, Scenario, Setup, Shared, State, network_of};
+use crate::{RaftModel, Scenario, Setup, Shared, State, is_within_bounds, network_of};
+
+/// One function may have several addresses. A static has the same in each crate.
+pub(crate) static USUAL_BOUNDARY: fn(&Setup, &State) -> bool = is_within_bounds;
 
 /// The parts of a model, as [`model_for`](crate::model_for) has returned them.
 pub(crate) struct Origin {
     /// Rules cannot be compared. So the address of an actor's first state stands for that actor.
     first_servers: Vec<Shared>,
-    boundary: fn(&Setup, &State) -> bool,
     properties: Vec<Property<RaftModel>>,
 }
 
@@ -21,7 +23,6 @@ impl Origin {
     pub(crate) fn of(model: &RaftModel) -> Origin {
         Origin {
             first_servers: model.actors.iter().map(|actor| actor.initial.clone()).collect(),
-            boundary: model.within_boundary,
             properties: model.properties.clone(),
         }
     }
@@ -36,8 +37,13 @@ pub(crate) fn is_original(model: &RaftModel) -> bool {
 
     actors.eq(origin.first_servers.iter().map(Shared::address))
         && keeps_scenario(model)
-        && fn_addr_eq(model.within_boundary, origin.boundary)
+        && has_usual_boundary(model)
         && model.properties.iter().all(is_known)
+}
+
+/// Whether the model's boundary is [`is_within_bounds`].
+pub(crate) fn has_usual_boundary(model: &RaftModel) -> bool {
+    fn_addr_eq(model.within_boundary, USUAL_BOUNDARY)
 }
 
 /// Whether the actors and the network match the scenario in `cfg`, which reports describe.

@@ -1,6 +1,6 @@
 //! Knows which conditions were vetted for the symmetry reduction, by a hash of their source.
 //!
-//! A vetted condition is equally true in all states with one representative: it names no server, and
+//! A vetted condition is equally true in all states of one class: it names no server, and
 //! reads nothing that `symmetry.rs` leaves out or fails to rename. An edit may end that, so any edit of
 //! these sources turns the reduction off. A vetted condition also reads no more than
 //! `search/symbolic/reads.rs` says.

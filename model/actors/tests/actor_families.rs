@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, VecDeque};
 use quorate_actors::results::{Report, describe, grouped};
 use quorate_actors::search::{Depth, Interruption, Outcome, Search, Verdict};
 use quorate_actors::{
-    Action, Bug, Group, Msg, PROPERTIES, RaftModel, Scenario, Server, State, Timer, every_change,
-    families, is_within_bounds, model, property_names,
+    Action, Bug, Group, Msg, PROPERTIES, RaftModel, Scenario, Server, SmallModel, State, Timer,
+    every_change, families, is_within_bounds, model, property_names,
 };
 use quorate_spec::{Body, Kind, RoleName, Term};
 use stateright::Expectation::Always;
@@ -121,15 +121,13 @@ type Event = fn(&Action, &State) -> bool;
 /// Searches breadth first, and stops at the first example.
 fn occurs(scenario: Scenario, event: impl Fn(&Action, &State) -> bool) -> bool {
     let model = model(Scenario { is_monitored: false, ..scenario }, Bug::None);
-    let mut open = VecDeque::from(model.init_states());
+    let small = SmallModel::new(model).with_symmetry(false);
+    let mut open = VecDeque::from(small.init_states());
     let mut seen = HashableHashSet::new();
 
     while let Some(state) = open.pop_front() {
-        for (action, next) in model.next_steps(&state) {
-            if !Model::within_boundary(&model, &next) {
-                continue;
-            }
-            if event(&action, &next) {
+        for (turn, next) in small.next_steps(&state) {
+            if small.read(&next, |_, next| event(&small.action(turn), next)) {
                 return true;
             }
             if seen.insert(next.clone()) {

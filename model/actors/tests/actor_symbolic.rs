@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use quorate_actors::results::Report;
 use quorate_actors::search::{
@@ -33,47 +33,89 @@ fn claimed(scenario: Scenario) -> RaftModel {
     model
 }
 
-/// The number of states, once each scenario has passed.
-fn states_of(scenarios: &[Scenario]) -> usize {
-    let outcomes = Vec::from_iter(scenarios.iter().map(|it| Search::default().run(&claimed(*it))));
-    let report = Report { outcomes: &outcomes, bug: Bug::None, wanted: None, seed: DEFAULT_SEED };
-
-    println!("{report}");
-    assert!(report.has_passed());
-    outcomes.iter().map(|it| it.states).sum()
-}
-
-fn family(name: &str) -> &'static [Scenario] {
-    symbolic_families().find(|(it, _)| *it == name).expect(name).1
-}
-
 #[test]
 fn everything_among_three_servers_passes() {
-    assert_eq!(states_of(&[named("everything-012-to-01")]), 5_239_410_473);
+    let outcomes = [Search::default().run(&claimed(named("everything-012-to-01")))];
+    let report = Report { outcomes: &outcomes, bug: Bug::None, wanted: None, seed: DEFAULT_SEED };
+
+    assert!(report.has_passed(), "{report}");
+    assert_eq!(outcomes[0].states, 5_239_410_473);
 }
 
-#[test]
-#[ignore = "slow: .ci/long actor-symbolic"]
-fn everything_with_a_lease_among_three_servers_passes() {
-    assert_eq!(states_of(&[named("everything-lease-012-to-01")]), 9_465_311_679);
+/// The family must pass within 8 GiB, with the number of states in its row of the model's page.
+fn check_family(name: &str) {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
+    program.args([name, "--threads=2", "--memory=8GiB"]).stderr(Stdio::inherit());
+    let output = program.output().expect("the program starts");
+
+    let report = String::from_utf8_lossy(&output.stdout);
+    println!("{report}");
+    assert!(output.status.success());
+
+    let (_, total) = report.rsplit_once("no violation in any of the ").expect("it has passed");
+    let states = total.split_whitespace().next().expect("a number follows");
+
+    let mut lines = include_str!("../README.md").lines();
+    let row = lines.find(|line| line.starts_with(&format!("| `{name}` |"))).unwrap_or_default();
+    assert!(row.ends_with(&format!(" {states} |")), "write {states} in the row of `{name}`");
 }
+
+const LARGEST: [&str; 3] = ["everything", "everything-lease", "everything-five"];
 
 #[test]
 #[ignore = "slow: .ci/long actor-symbolic"]
 fn the_family_everything_passes() {
-    assert_eq!(states_of(family("everything")), 114_793_366_972);
+    check_family("everything");
 }
 
 #[test]
 #[ignore = "slow: .ci/long actor-symbolic"]
 fn the_family_everything_lease_passes() {
-    assert_eq!(states_of(family("everything-lease")), 513_474_150_123);
+    check_family("everything-lease");
 }
 
 #[test]
 #[ignore = "slow: .ci/long actor-symbolic"]
 fn everything_five_passes() {
-    assert_eq!(states_of(family("everything-five")), 10_257_070_085_962_880);
+    check_family("everything-five");
+}
+
+#[test]
+#[ignore = "slow: .ci/long actor-symbolic"]
+fn each_further_feature_passes_and_catches_its_bug() {
+    for (name, _) in symbolic_families().filter(|(name, _)| !LARGEST.contains(name)) {
+        check_family(name);
+    }
+
+    for (bug, scenario) in [
+        (Bug::CountsOldVotes, "everything-third"),
+        (Bug::AnswersForTheLost, "everything-wipe"),
+        (Bug::GrantsBeforeDurable, "everything-stall"),
+        (Bug::AcksBeforeDurable, "everything-stall"),
+        (Bug::CountsOwnVoteAtOnce, "everything-alone"),
+    ] {
+        let run = Search::default().run(&model(named(scenario), bug)).run;
+        assert!(run.is_some_and(|it| it.is_counterexample()), "{bug:?} in {scenario}");
+    }
+}
+
+#[test]
+fn the_default_check_has_both_families_unless_it_says_why_not() {
+    const NOTE: &str = "This check leaves out the symbolic searches, because";
+    let has_users_record = !slow_conditions(&model(named(SMALL), Bug::None)).is_empty();
+
+    for (flags, is_left_out) in
+        [("", has_users_record), (" --coverage", true), (" NoPreVote ElectionSafety", true)]
+    {
+        let arguments = format!("--time-limit 0.001{flags}");
+        let (_, report) = json(&arguments);
+        let searches = report["scenarios"].as_array().expect("a list");
+
+        for name in ["everything-012-to-0", "everything-lease-012-to-01"] {
+            assert_ne!(searches.iter().any(|it| it["name"] == name), is_left_out, "{flags}");
+        }
+        assert_eq!(run(&arguments).1.contains(NOTE), is_left_out, "{flags}");
+    }
 }
 
 /// Each property, a bug that breaks it, and the scenario.

@@ -36,6 +36,8 @@ pub(super) struct Scenario {
     #[serde(default)]
     pub(super) bounds: String,
     pub(super) states: u64,
+    /// Only the symbolic search writes this.
+    states_as_text: Option<String>,
     pub(super) properties: BTreeMap<String, String>,
 }
 
@@ -113,8 +115,7 @@ impl ActorResults {
         let has = |all: &BTreeMap<String, String>, verdict: &str| {
             all.get(property).is_some_and(|it| it == verdict)
         };
-        let holding =
-            Vec::from_iter(self.scenarios.iter().filter(|it| has(&it.properties, "holds")));
+        let holding = self.holding(property, false);
         if holding.is_empty() || self.scenarios.iter().any(|it| has(&it.properties, "VIOLATED")) {
             return self.sentences(property, grouped);
         }
@@ -132,6 +133,25 @@ impl ActorResults {
         format!(
             "{text} Random walks sample {steps} steps, with up to {servers} and {messages} in flight. One reaches term {term}."
         )
+    }
+
+    /// Where the default check's symbolic searches show that this property holds.
+    pub(super) fn symbolic(&self, property: &str) -> String {
+        let holding = self.holding(property, true);
+        if holding.is_empty() {
+            return "No search of the default check puts it at stake.".to_owned();
+        }
+
+        let names = joined(holding.iter().map(|it| format!("`{}`", it.name)), ", ");
+        format!(
+            "It holds in {names}: {} states.",
+            grouped(holding.iter().map(|it| it.states).sum())
+        )
+    }
+
+    fn holding(&self, property: &str, is_symbolic: bool) -> Vec<&Scenario> {
+        let of_kind = self.scenarios.iter().filter(|it| it.states_as_text.is_some() == is_symbolic);
+        of_kind.filter(|it| it.properties.get(property).is_some_and(|it| it == "holds")).collect()
     }
 
     /// The command that checks this property, and the one that breaks it.

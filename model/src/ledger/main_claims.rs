@@ -34,6 +34,27 @@ const EARLIER_PRE_VOTE: &str = " Raft still lets a leader be deposed after a han
 const DEEP: &str =
     "Actor model [with 2 messages in flight](model/actors/README.md#two-messages-in-flight)";
 
+const SYMBOLIC: &str = "Actor model [with everything at once](#everything-at-once)";
+
+/// `.ci/long actor-symbolic` repeats these searches, and compares their counts with the model's page.
+const EVERYTHING: &str = "
+### Everything at once
+
+A *symbolic search* stores all states of the actor model as one decision diagram. So each link between two servers can hold a message at the same time.
+In all its scenarios, messages are lost and repeated, and any server crashes any number of times. The default check has the two scenarios that are named above.
+[These searches](model/actors/README.md#everything-at-once) find no violation either, and `.ci/long actor-symbolic` repeats them:
+
+- `everything`: each of the 25 changes of voters among up to three servers, with two terms, any rivals, and two leaders that send entries.
+- `everything-lease`: the same with a lease. The clocks stop after one election timeout, and a restarted server waits that long before it votes.
+  So unless a leader hands over, **a server that restarts after a vote cannot vote again in that term**. `everything` has that case.
+- `everything-five`: three voters become five, in more than 10^16 states. It has two terms, two rivals and no lease, and its second leader sends no entries.
+- Seven scenarios of up to three servers each add one feature: handovers, snapshots, a command, a third term, lost disks or slow disks. None has a lease.
+
+No message overtakes another on its link, unless one step has sent both. None of these scenarios has a read by Read-Index.
+The search uses no fingerprints and no canonical names, but its servers forget old times. It trusts its own diagrams, its table of the actors' steps, a summary of what the bounds compare across servers,
+and a list of what each property reads. Tests compare its states with Stateright's in small scenarios, and a plain replay confirms each counterexample.
+";
+
 /// Whether the beginning of the page states this claim.
 pub(super) fn includes(claim: Claim) -> bool {
     MAIN_CLAIMS.iter().any(|(_, main, _)| *main == claim)
@@ -79,6 +100,7 @@ Among five servers, that election is in the large family `change-duel-five`, whi
             format!("**{topic}** ({claim}). {}{exception}\n", claim.entry().sentence),
             format!("- Actor model: {}", actors.with_bounds(claim.name())),
             format!("- {DEEP}: {}", deep.sentences(claim.name())),
+            format!("- {SYMBOLIC}: {}", actors.symbolic(claim.name())),
             format!("- Checker: {}", checked(claim, results)),
             format!("- {}", proved(claim, scope)),
             format!("- Watch a bug break it: `{command}`"),
@@ -87,7 +109,7 @@ Among five servers, that election is in the large family `change-duel-five`, whi
         // Writing into a String cannot fail.
         let _ = writeln!(text, "\n{}", lines.join("\n"));
     }
-    text
+    text + EVERYTHING
 }
 
 fn checked(claim: Claim, results: &ResultFile) -> String {

@@ -2,24 +2,27 @@
 //!
 //! The rest thus has no type parameters, and is compiled once, with this crate's optimisation.
 
-use stateright::actor::{Actor, ActorModel, ActorModelAction, ActorModelState, Network, Timers};
+use foldhash::HashMap;
+use stateright::actor::{Actor, ActorModel, ActorModelState, Network};
 use stateright::{Expectation, Model};
 
-use crate::interner::{Interner, narrow};
-use crate::plain::{in_flight, network_like};
-use crate::table::{Event, Local, Step, Table};
-use crate::{Action, Error, Guide};
+use crate::interner::{Interner, SharedInterner, narrow};
+use crate::table::Local;
+use crate::{Error, Guide, Shown, Start, Step, Table};
 
 /// A `local` is the number of one server's state.
 pub(crate) trait Actors {
-    /// The position of this step in [`Actors::steps`], if the event causes one.
-    fn step(&mut self, local: u32, event: Event) -> Result<Option<u32>, Error>;
+    /// The numbers of the steps that its timers cause.
+    fn timeouts(&mut self, local: u32) -> Result<Vec<u32>, Error>;
+    /// The number of the step that the message causes, if there is one.
+    fn delivery(&mut self, local: u32, message: u32) -> Result<Option<u32>, Error>;
     /// All steps that are known so far.
-    fn steps(&self) -> &[Step];
-    fn timer_count(&self, local: u32) -> u32;
+    fn steps(&self) -> &SharedInterner<Step>;
     /// The sender and the receiver.
     fn ends(&self, message: u32) -> (usize, usize);
     fn rank(&self, local: u32) -> u128;
+    /// The first local state with the same outline.
+    fn outline(&self, local: u32) -> u32;
     /// `None` if this server alone is outside the bounds.
     fn summary(&self, local: u32) -> Option<u32>;
     /// Whether servers with these summaries are within the bounds together.
@@ -32,93 +35,51 @@ pub(crate) trait Actors {
     fn decides(&self, property: usize) -> bool;
 }
 
-/// The model's first state.
-pub(crate) struct Start {
-    pub(crate) locals: Vec<u32>,
-    pub(crate) messages: Vec<u32>,
-}
-
-/// One action of a run.
-#[derive(Clone, Copy)]
-pub(crate) enum Turn {
-    /// The step at this position in the table.
-    Step(u32),
-    /// The message with this number is lost.
-    Loss(u32),
-}
-
 /// What the guide says about a local state.
 struct Advice {
     rank: u128,
+    outline: u32,
     summary: Option<u32>,
 }
 
 pub(crate) struct Guided<'a, A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> {
     model: &'a ActorModel<A, C>,
     guide: &'a G,
-    table: Table<'a, A>,
+    pub(crate) table: Table<A>,
     /// For each local state.
     advice: Vec<Advice>,
+    /// For a server and an outline, the first local state that has it.
+    outlines: HashMap<(usize, G::Outline), u32>,
     /// Each with its server.
     summaries: Interner<(usize, G::Summary)>,
     /// For each summary, a local state that has it.
     examples: Vec<u32>,
-    shown: ActorModelState<A>,
-    /// For each server, the number of its list of timers in `shown`.
-    shown_timers: Vec<u32>,
+    shown: Shown<A>,
 }
 
 impl<'a, A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Guided<'a, A, C, G> {
-    pub(crate) fn new(model: &'a ActorModel<A, C>, guide: &'a G) -> Result<(Self, Start), Error> {
+    pub(crate) fn new(model: &'a ActorModel<A, C>, guide: &'a G) -> Result<(Self, Start), Error>
+    where
+        A: Clone,
+    {
         let first = model.init_states().remove(0);
         refuse_unsupported(model, &first)?;
 
-        let mut table = Table::new(&model.actors);
-        let mut start = Start { locals: Vec::new(), messages: Vec::new() };
-        for (server, state) in first.actor_states.iter().enumerate() {
-            let timers = first.timers_set[server].iter().cloned().collect();
-            start.locals.push(table.local(server, state.clone(), timers));
-        }
-        for envelope in in_flight(&first.network) {
-            start.messages.push(table.messages.number(envelope.clone()));
-        }
+        let table = Table::new(model.actors.clone());
+        let start = table.start(&first);
 
         let mut guided = Guided {
             model,
             guide,
-            shown_timers: start.locals.iter().map(|it| table.locals[*it].timers).collect(),
             table,
             advice: Vec::new(),
+            outlines: HashMap::default(),
             summaries: Interner::new(),
             examples: Vec::new(),
-            shown: first,
+            shown: Shown::new(first),
         };
         guided.ask_guide();
         Ok((guided, start))
-    }
-
-    pub(crate) fn action(&self, turn: Turn) -> Action<A> {
-        let step = match turn {
-            Turn::Loss(message) => {
-                return ActorModelAction::Drop(self.table.messages[message].clone());
-            }
-            Turn::Step(position) => &self.table.steps[position as usize],
-        };
-
-        match step.event {
-            Event::Timer(position) => {
-                let timer = self.table.timers_of(step.before)[position as usize].clone();
-                ActorModelAction::Timeout(self.table.locals[step.before].server.into(), timer)
-            }
-            Event::Message(message) => {
-                let envelope = self.table.messages[message].clone();
-                ActorModelAction::Deliver {
-                    src: envelope.src,
-                    dst: envelope.dst,
-                    msg: envelope.msg,
-                }
-            }
-        }
     }
 
     /// Asks about each local state that is new.
@@ -132,33 +93,42 @@ impl<'a, A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Guided<'a, A, C, G> {
             if summary == Some(narrow(self.examples.len())) {
                 self.examples.push(local);
             }
-            self.advice.push(Advice { rank: self.guide.rank(state), summary });
+
+            let outline =
+                *self.outlines.entry((*server, self.guide.outline(state))).or_insert(local);
+            self.advice.push(Advice { rank: self.guide.rank(state), outline, summary });
         }
     }
 }
 
 impl<A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Actors for Guided<'_, A, C, G> {
-    fn step(&mut self, local: u32, event: Event) -> Result<Option<u32>, Error> {
-        let position = self.table.step(local, event)?;
+    fn timeouts(&mut self, local: u32) -> Result<Vec<u32>, Error> {
+        let steps = self.table.timeouts(local)?.to_vec();
         self.ask_guide();
-        Ok(position)
+        Ok(steps)
     }
 
-    fn steps(&self) -> &[Step] {
+    fn delivery(&mut self, local: u32, message: u32) -> Result<Option<u32>, Error> {
+        let step = self.table.delivery(local, message)?;
+        self.ask_guide();
+        Ok(step)
+    }
+
+    fn steps(&self) -> &SharedInterner<Step> {
         &self.table.steps
     }
 
-    fn timer_count(&self, local: u32) -> u32 {
-        narrow(self.table.timers_of(local).len())
-    }
-
     fn ends(&self, message: u32) -> (usize, usize) {
-        let envelope = &self.table.messages[message];
+        let envelope = self.table.message(message);
         (envelope.src.into(), envelope.dst.into())
     }
 
     fn rank(&self, local: u32) -> u128 {
         self.advice[local as usize].rank
+    }
+
+    fn outline(&self, local: u32) -> u32 {
+        self.advice[local as usize].outline
     }
 
     fn summary(&self, local: u32) -> Option<u32> {
@@ -167,29 +137,19 @@ impl<A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Actors for Guided<'_, A, C,
 
     fn allows(&self, summaries: &[u32]) -> bool {
         let examples = summaries.iter().map(|it| self.examples[*it as usize]);
-        self.guide.allows(&Vec::from_iter(examples.map(|it| &*self.table.locals[it].state)))
+        self.guide.allows(&Vec::from_iter(examples.map(|it| self.table.state(it))))
     }
 
     fn show_server(&mut self, local: u32) {
-        let Local { server, ref state, timers } = self.table.locals[local];
-        self.shown.actor_states[server] = state.clone();
-
-        if self.shown_timers[server] != timers {
-            self.shown_timers[server] = timers;
-            self.shown.timers_set[server] = Timers::new();
-            for timer in &self.table.timers[timers] {
-                self.shown.timers_set[server].set(timer.clone());
-            }
-        }
+        self.shown.show_server(&self.table, local);
     }
 
     fn show_messages(&mut self, messages: &[u32]) {
-        let envelopes = messages.iter().map(|it| self.table.messages[*it].clone());
-        self.shown.network = network_like(&self.model.init_network, envelopes);
+        self.shown.show_messages(&self.table, messages, None);
     }
 
     fn decides(&self, property: usize) -> bool {
-        decides(self.model, property, &self.shown)
+        decides(self.model, property, self.shown.state())
     }
 }
 

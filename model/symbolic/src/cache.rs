@@ -30,25 +30,24 @@ impl Cache {
     /// Makes room for so many results.
     pub(crate) fn reserve(&mut self, results: usize) {
         if results > self.slots.len() {
-            self.rebuild(results.next_power_of_two(), Some);
+            let old = mem::replace(&mut self.slots, vec![[0; 3]; results.next_power_of_two()]);
+            self.put_all(old.into_iter().filter(|entry| entry[0] != 0));
         }
     }
 
     /// Replaces each entry, or drops it.
     pub(crate) fn renumber(&mut self, renumbered: impl Fn(Entry) -> Option<Entry>) {
-        self.rebuild(self.slots.len(), renumbered);
+        let used = self.slots.iter_mut().map(mem::take).filter(|entry| entry[0] != 0);
+        let kept = Vec::from_iter(used.filter_map(renumbered));
+        self.put_all(kept.into_iter());
     }
 
     pub(crate) fn bytes(&self) -> usize {
         size_of_val(&self.slots[..])
     }
 
-    fn rebuild(&mut self, slots: usize, renumbered: impl Fn(Entry) -> Option<Entry>) {
-        let old = mem::replace(&mut self.slots, vec![[0; 3]; slots]);
-        let used = old.into_iter().filter(|entry| entry[0] != 0);
-        for [first, second, result] in used.filter_map(renumbered) {
-            self.put(first, second, result);
-        }
+    fn put_all(&mut self, entries: impl Iterator<Item = Entry>) {
+        entries.for_each(|[first, second, result]| self.put(first, second, result));
     }
 
     /// Fibonacci hashing: the high bits of the product depend on all bits of both operands.

@@ -1,6 +1,7 @@
 //! What a step does to the levels below its server: to the links, and to the totals.
 //!
 //! A loss is no step of its own. Whenever a lossy link changes, it may also lose any of its messages.
+//! So if a set has a state, it also has each state with fewer messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,6 +11,9 @@ use crate::actors::Actors;
 use crate::interner::{Interner, narrow};
 use crate::layout::Layout;
 use crate::table::{Event, Step};
+
+/// The value of an empty link that loses messages.
+pub(crate) const NO_MESSAGES: u32 = 0;
 
 /// How all links behave.
 #[derive(Clone, Copy)]
@@ -66,11 +70,10 @@ impl Changes {
         }
     }
 
-    /// The first change of this server's step. `None` if the step changes only its server.
+    /// The first change of this step. `None` if the step changes only its server.
     pub(crate) fn of_step(
         &mut self,
         step: &Step,
-        server: usize,
         layout: &Layout,
         actors: &dyn Actors,
     ) -> Result<Option<u32>, Error> {
@@ -88,7 +91,7 @@ impl Changes {
         if let Some(summary) = actors.summary(step.after)
             && Some(summary) != actors.summary(step.before)
         {
-            effects.push((layout.totals(), Effect::Totals { server, summary }));
+            effects.push((layout.totals(), Effect::Totals { server: step.server, summary }));
         }
 
         let mut rest = None;
@@ -107,7 +110,7 @@ impl Changes {
     }
 
     /// The positions of [the values](Changes::result) that this value may have after the effect.
-    /// There are none if the step cannot happen with this value.
+    /// There are none if the step cannot happen with this value, or a smaller value has the same ones.
     pub(crate) fn apply(&mut self, effect: u32, value: u32, actors: &dyn Actors) -> Range<u32> {
         match self.known[effect as usize].get(value as usize) {
             Some(Some(known)) => known.clone(),
@@ -125,6 +128,7 @@ impl Changes {
         let mut content = self.contents[*level][value].clone();
 
         let outcomes = match effect {
+            Effect::Link(traffic) if self.links.is_redundant(&content, traffic) => BTreeSet::new(),
             Effect::Link(traffic) => match self.links.after(content, traffic) {
                 Some(messages) => self.links.with_losses(&messages),
                 None => BTreeSet::new(),
@@ -163,6 +167,13 @@ impl Links {
             messages.dedup();
         }
         (needs_no_room || messages.len() <= self.room).then_some(messages)
+    }
+
+    /// Whether the link could first lose one of these messages, and still end up the same.
+    fn is_redundant(&self, messages: &[u32], traffic: &Traffic) -> bool {
+        let after = self.after(messages.to_vec(), traffic);
+        let without = |lost: usize| [&messages[..lost], &messages[lost + 1..]].concat();
+        self.is_lossy && (0..messages.len()).any(|lost| self.after(without(lost), traffic) == after)
     }
 
     /// All that can remain of these messages.

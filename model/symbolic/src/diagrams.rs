@@ -10,10 +10,10 @@ use std::ops::Range;
 
 use foldhash::HashMap;
 use foldhash::fast::FixedState;
-use hashbrown::HashTable;
 
 use crate::cache::Cache;
 use crate::interner::narrow;
+use crate::nodes::Nodes;
 
 /// The position of a node's head among the cells.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,7 +37,7 @@ pub(crate) struct Diagrams {
     /// Each node is a head, and then its edges in the order of their values. The head's `value` is
     /// the number of edges. Its `child` is the node's closure, or [`EMPTY`] while that is unknown.
     cells: Vec<Edge>,
-    nodes: HashTable<Set>,
+    nodes: Nodes,
     unions: Cache,
     /// The edges of the nodes that are being built, the innermost last.
     drafts: Vec<Edge>,
@@ -51,12 +51,7 @@ pub(crate) struct Renumbering(Vec<Edge>);
 
 impl Diagrams {
     pub(crate) fn new() -> Diagrams {
-        Diagrams {
-            cells: leaves(),
-            nodes: HashTable::new(),
-            unions: Cache::new(),
-            drafts: Vec::new(),
-        }
+        Diagrams { cells: leaves(), nodes: Nodes::new(), unions: Cache::new(), drafts: Vec::new() }
     }
 
     pub(crate) fn edges(&self, set: Set) -> &[Edge] {
@@ -104,7 +99,7 @@ impl Diagrams {
         }
 
         let hash = hash(edges);
-        let known = self.nodes.find(hash, |it| self.edges(*it) == edges).copied();
+        let known = self.nodes.find(hash, |it| self.edges(it) == edges);
         let set = known.unwrap_or_else(|| {
             let set = append(&mut self.cells, &mut self.nodes, edges, hash);
             self.unions.reserve(self.nodes.len());
@@ -115,8 +110,19 @@ impl Diagrams {
         set
     }
 
-    /// The node of a draft whose values come in any order, and may repeat.
-    pub(crate) fn finish_unsorted(&mut self, Draft(start): Draft) -> Set {
+    /// Like [`Diagrams::finish`]. If the draft equals a `likely` set, a comparison saves the look-up.
+    pub(crate) fn finish_like(&mut self, draft: Draft, likely: &[Set]) -> Set {
+        match likely.iter().find(|it| *self.edges(**it) == self.drafts[draft.0..]) {
+            Some(set) => {
+                self.drafts.truncate(draft.0);
+                *set
+            }
+            None => self.finish(draft),
+        }
+    }
+
+    /// Orders a draft whose values come in any order, and unites the edges of each value.
+    pub(crate) fn sort(&mut self, &Draft(start): &Draft) {
         self.drafts[start..].sort_unstable_by_key(|it| it.value);
 
         let mut end = start;
@@ -131,7 +137,6 @@ impl Diagrams {
         }
 
         self.drafts.truncate(end);
-        self.finish(Draft(start))
     }
 
     pub(crate) fn union(&mut self, a: Set, b: Set) -> Set {
@@ -146,16 +151,7 @@ impl Diagrams {
 
         let draft = self.begin();
         self.merge_edges(a, b);
-
-        // Often one set contains the other, and a comparison is cheaper than a look-up.
-        let same = [a, b].into_iter().find(|it| *self.edges(*it) == self.drafts[draft.0..]);
-        let union = match same {
-            Some(set) => {
-                self.drafts.truncate(draft.0);
-                set
-            }
-            None => self.finish(draft),
-        };
+        let union = self.finish_like(draft, &[a, b]);
 
         // No step leaves either set, so none leaves their union.
         if self.closure(a) == Some(a) && self.closure(b) == Some(b) {
@@ -243,6 +239,13 @@ impl Diagrams {
         old
     }
 
+    /// Moves into the memory of the old cells. New memory would cost a page fault for each page.
+    pub(crate) fn recycle(&mut self, Renumbering(mut old): Renumbering) {
+        old.clear();
+        old.extend_from_slice(&self.cells);
+        self.cells = old;
+    }
+
     /// The copy's closure still has its old number.
     fn copy(&mut self, set: Set, old: &mut Renumbering) -> Set {
         if let Some(copy) = old.new_set(set) {
@@ -270,7 +273,7 @@ impl Diagrams {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        size_of_val(&self.cells[..]) + self.nodes.allocation_size() + self.unions.bytes()
+        size_of_val(&self.cells[..]) + self.nodes.bytes() + self.unions.bytes()
     }
 }
 
@@ -299,16 +302,17 @@ fn positions(cells: &[Edge], set: Set) -> Range<usize> {
     head + 1..head + 1 + cells[head].value as usize
 }
 
-fn hash(edges: &[Edge]) -> u64 {
-    FixedState::default().hash_one(edges)
+fn hash(edges: &[Edge]) -> u32 {
+    let hash = FixedState::default().hash_one(edges);
+    (hash.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32
 }
 
 /// Stores a node that does not exist yet.
-fn append(cells: &mut Vec<Edge>, nodes: &mut HashTable<Set>, edges: &[Edge], key: u64) -> Set {
+fn append(cells: &mut Vec<Edge>, nodes: &mut Nodes, edges: &[Edge], hash: u32) -> Set {
     let set = Set(narrow(cells.len()));
     cells.push(Edge { value: narrow(edges.len()), child: EMPTY });
     cells.extend_from_slice(edges);
 
-    nodes.insert_unique(key, set, |it| hash(&cells[positions(cells, *it)]));
+    nodes.insert(hash, set);
     set
 }

@@ -1,9 +1,10 @@
 //! Finds the messages that can arrive in a set of states, so that an actor meets no others.
 
 use crate::cache::Cache;
-use crate::changes::Changes;
+use crate::changes::{Changes, NO_MESSAGES};
 use crate::diagrams::{Diagrams, Set};
 use crate::interner::Interner;
+use crate::layout::{Layout, Level};
 
 /// An *inbox* is the sorted list of the messages that one link holds in any state of a set.
 pub(crate) struct Inboxes {
@@ -23,9 +24,12 @@ impl Inboxes {
         set: Set,
         level: usize,
         link: usize,
-        diagrams: &Diagrams,
-        changes: &Changes,
+        parts @ (layout, diagrams, changes): (&Layout, &Diagrams, &Changes),
     ) -> u32 {
+        if changes.links.is_lossy && level != link && layout.levels[level] == Level::Link {
+            // The empty link has below it all that any other value has.
+            return self.of(diagrams.child(set, NO_MESSAGES), level + 1, link, parts);
+        }
         if let Some(known) = self.known.get(set.0, link as u32) {
             return known;
         }
@@ -34,11 +38,10 @@ impl Inboxes {
         let inbox = if level == link {
             self.number(edges.flat_map(|it| &changes.contents[link][it.value]).copied().collect())
         } else {
-            let parts = edges.map(|it| self.of(it.child, level + 1, link, diagrams, changes));
-            let parts = sorted(parts.collect());
-            match parts[..] {
+            let below = sorted(edges.map(|it| self.of(it.child, level + 1, link, parts)).collect());
+            match below[..] {
                 [only] => only,
-                _ => self.number(parts.iter().flat_map(|it| &self.all[*it]).copied().collect()),
+                _ => self.number(below.iter().flat_map(|it| &self.all[*it]).copied().collect()),
             }
         };
 

@@ -1,10 +1,12 @@
 //! Calls the model's own conditions on the states that are new.
 //!
 //! A *view* keeps only the levels that some conditions read. Billions of states then shrink to few
-//! enough combinations to list them, and each combination is judged once.
+//! enough combinations to list them, and each combination is judged once. Some views also replace each
+//! server by the first that has the same outline, which leaves far fewer combinations.
 
 use foldhash::{HashMap, HashSet};
 
+use crate::changes::NO_MESSAGES;
 use crate::diagrams::{Diagrams, EMPTY, END, Edge, Set};
 use crate::layout::{Layout, Level};
 use crate::saturation::Space;
@@ -19,6 +21,8 @@ pub(crate) struct Judge {
 struct View {
     /// The levels that it keeps, from the top down.
     levels: Vec<usize>,
+    /// Whether it keeps only the outline of each server.
+    is_outlined: bool,
     /// Those that no state has decided yet.
     questions: Vec<Question>,
     judged: Set,
@@ -37,13 +41,16 @@ impl Judge {
             let mut levels = Vec::from_iter(layout.servers().chain(links));
             levels.sort_unstable();
             let questions = questions.iter().filter(|it| it.reads == reads).copied().collect();
-            View { levels, questions, judged: EMPTY }
+            let is_outlined = matches!(reads, Reads::Outlines | Reads::OutlinesAndOneLink);
+            View { levels, is_outlined, questions, judged: EMPTY }
         };
 
-        let mut views = vec![view(Reads::Servers, Vec::new())];
-        views.extend(layout.links().map(|link| view(Reads::OneLink, vec![link])));
-        if layout.links().next().is_none() {
-            views.push(view(Reads::OneLink, Vec::new()));
+        let mut views = vec![view(Reads::Outlines, Vec::new()), view(Reads::Servers, Vec::new())];
+        for reads in [Reads::OutlinesAndOneLink, Reads::OneLink] {
+            views.extend(layout.links().map(|link| view(reads, vec![link])));
+            if layout.links().next().is_none() {
+                views.push(view(reads, Vec::new()));
+            }
         }
         views.push(view(Reads::Everything, layout.links().collect()));
         Judge { views, decided: Vec::new() }
@@ -58,8 +65,7 @@ impl Judge {
                 continue;
             }
 
-            let mut known = HashMap::default();
-            let all = project(&mut space.diagrams, states, 0, &view.levels, &mut known);
+            let all = view.project(space, states, 0, &mut HashMap::default());
             let old = std::mem::replace(&mut view.judged, all);
 
             space.actors.show_messages(&[]);
@@ -71,9 +77,12 @@ impl Judge {
             let Listing { values, goal, .. } = listing;
             if let Some(property) = goal {
                 let fixed = HashMap::from_iter(view.levels.iter().copied().zip(values));
+                let fits = |level, value| {
+                    fixed.get(&level).is_none_or(|it| *it == view.seen(space, level, value))
+                };
                 let mut state = Vec::new();
                 let is_found =
-                    complete(&space.diagrams, states, &fixed, &mut state, &mut HashSet::default());
+                    complete(&space.diagrams, states, &fits, &mut state, &mut HashSet::default());
                 assert!(is_found, "each combination of a view comes from some state");
                 return Some(Discovery { property, state });
             }
@@ -150,45 +159,63 @@ impl Listing<'_, '_> {
     }
 }
 
-/// The set at `level`, with only the `kept` levels.
-fn project(
-    diagrams: &mut Diagrams,
-    set: Set,
-    level: usize,
-    kept: &[usize],
-    known: &mut HashMap<Set, Set>,
-) -> Set {
-    let Some((&next_kept, later)) = kept.split_first() else { return END };
-    if let Some(projection) = known.get(&set) {
-        return *projection;
+impl View {
+    /// What the view makes of a value at one of its levels.
+    fn seen(&self, space: &Space, level: usize, value: u32) -> u32 {
+        let is_server = space.layout.levels[level] != Level::Link;
+        if self.is_outlined && is_server { space.actors.outline(value) } else { value }
     }
 
-    let mut projection = EMPTY;
-    if level == next_kept {
-        let draft = diagrams.begin();
-        for position in diagrams.positions(set) {
-            let Edge { value, child } = diagrams.edge(position);
-            let child = project(diagrams, child, level + 1, later, known);
-            diagrams.add(value, child);
+    /// What the view keeps of the set at `level`.
+    fn project(
+        &self,
+        space: &mut Space,
+        set: Set,
+        level: usize,
+        known: &mut HashMap<Set, Set>,
+    ) -> Set {
+        if self.levels.last().is_none_or(|last| level > *last) {
+            return END;
         }
-        projection = diagrams.finish(draft);
-    } else {
-        for position in diagrams.positions(set) {
-            let child = project(diagrams, diagrams.edge(position).child, level + 1, kept, known);
-            projection = diagrams.union(projection, child);
-        }
-    }
 
-    known.insert(set, projection);
-    projection
+        let is_kept = self.levels.contains(&level);
+        if !is_kept && space.changes.links.is_lossy {
+            // The empty link has below it all that any other value has.
+            return self.project(space, space.diagrams.child(set, NO_MESSAGES), level + 1, known);
+        }
+        if let Some(projection) = known.get(&set) {
+            return *projection;
+        }
+
+        let mut projection = EMPTY;
+        if is_kept {
+            let draft = space.diagrams.begin();
+            for position in space.diagrams.positions(set) {
+                let Edge { value, child } = space.diagrams.edge(position);
+                let child = self.project(space, child, level + 1, known);
+                space.diagrams.add(self.seen(space, level, value), child);
+            }
+            space.diagrams.sort(&draft);
+            projection = space.diagrams.finish(draft);
+        } else {
+            for position in space.diagrams.positions(set) {
+                let child =
+                    self.project(space, space.diagrams.edge(position).child, level + 1, known);
+                projection = space.diagrams.union(projection, child);
+            }
+        }
+
+        known.insert(set, projection);
+        projection
+    }
 }
 
-/// Extends `state` to a member of the set that has the `fixed` values at their levels, if there is one.
+/// Extends `state` to a member of the set in which each value `fits` its level, if there is one.
 /// Low values come first, so links stay empty where they can.
 fn complete(
     diagrams: &Diagrams,
     set: Set,
-    fixed: &HashMap<usize, u32>,
+    fits: &dyn Fn(usize, u32) -> bool,
     state: &mut Vec<u32>,
     tried: &mut HashSet<Set>,
 ) -> bool {
@@ -199,12 +226,10 @@ fn complete(
         return false;
     }
 
-    let wanted = fixed.get(&state.len());
-    for edge in
-        diagrams.edges(set).iter().filter(|it| wanted.is_none_or(|value| *value == it.value))
-    {
+    let level = state.len();
+    for edge in diagrams.edges(set).iter().filter(|it| fits(level, it.value)) {
         state.push(edge.value);
-        if complete(diagrams, edge.child, fixed, state, tried) {
+        if complete(diagrams, edge.child, fits, state, tried) {
             return true;
         }
         state.pop();

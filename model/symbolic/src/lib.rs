@@ -13,9 +13,10 @@
 //! | `run.rs` | the way back from a violation to the first state |
 //! | `judge.rs` | which states a condition gets to see |
 //! | `saturation.rs`, `inboxes.rs` | finds the reachable states, and the messages that can arrive in them |
-//! | `changes.rs`, `layout.rs` | what a step does to each level of the diagram, and the order of the levels |
-//! | `actors.rs`, `table.rs` | the model as numbers, and the table of learned steps |
-//! | `diagrams.rs`, `cache.rs` | sets of states |
+//! | `relations.rs`, `changes.rs`, `layout.rs` | what a step does to each level of the diagram, and the order of the levels |
+//! | `actors.rs` | the model and its guide as plain numbers |
+//! | `table.rs`, `shown.rs` | the [`Table`] of learned steps, which other searches can use too |
+//! | `diagrams.rs`, `nodes.rs`, `cache.rs` | sets of states |
 
 mod actors;
 mod cache;
@@ -25,10 +26,14 @@ mod inboxes;
 mod interner;
 mod judge;
 mod layout;
+mod nodes;
 mod plain;
+mod relations;
 mod run;
 mod saturation;
 mod search;
+mod shown;
+mod slots;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -41,6 +46,9 @@ use stateright::actor::{Actor, ActorModelAction};
 
 pub use plain::{Plain, next_state};
 pub use search::{Outcome, Search};
+pub use shown::Shown;
+pub use slots::Slots;
+pub use table::{Event, Start, Step, Table, Turn};
 pub use watch::{Progress, Stage};
 
 /// A timer fires, or a message arrives or is lost.
@@ -54,11 +62,17 @@ pub trait Guide<A: Actor> {
     /// All that the boundary compares or adds up across servers.
     type Summary: Eq + Hash;
 
+    /// All that most conditions read of one server.
+    type Outline: Eq + Hash;
+
     /// Whether these servers are within the boundary. The search asks about one server, or about all.
     fn allows(&self, servers: &[&A::State]) -> bool;
 
     /// Among servers that are each allowed, one may replace another that has the same summary.
     fn summary(&self, server: &A::State) -> Self::Summary;
+
+    /// For a condition that [reads only outlines](Reads::Outlines), one server stands for all that have its outline.
+    fn outline(&self, server: &A::State) -> Self::Outline;
 
     /// Whether an actor may send itself a message. A wrong `false` ends the search with an error.
     fn has_links_to_self(&self) -> bool {
@@ -92,11 +106,15 @@ pub struct Question {
 /// The part of a state that a condition reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reads {
+    /// Only [the outline](Guide::outline) of each server. The condition sees each combination of outlines once.
+    Outlines,
     /// The servers and their timers. The condition sees each combination of servers once, without messages.
     Servers,
     /// Also messages, but the messages on one link suffice to decide. The condition sees each combination
     /// of servers with the messages of each link in turn.
     OneLink,
+    /// Like [`Reads::OneLink`], but of each server only its outline.
+    OutlinesAndOneLink,
     /// Anything. The condition sees every state, which takes too long beyond some billion states.
     Everything,
 }

@@ -119,14 +119,3 @@ pub(crate) fn in_flight<M: Ord + Hash>(network: &Network<M>) -> Vec<&Envelope<M>
     all.sort_unstable();
     all
 }
-
-/// An unordered network of the same kind, with these messages.
-pub(crate) fn network_like<M: Eq + Hash>(
-    kind: &Network<M>,
-    messages: impl Iterator<Item = Envelope<M>>,
-) -> Network<M> {
-    match kind {
-        Network::UnorderedDuplicating(..) => Network::new_unordered_duplicating(messages),
-        _ => Network::new_unordered_nonduplicating(messages),
-    }
-}

@@ -9,14 +9,12 @@ use std::collections::BinaryHeap;
 
 use foldhash::HashMap;
 
-use crate::Error;
-use crate::actors::{Start, Turn};
 use crate::changes::{Change, Effect};
 use crate::diagrams::Set;
-use crate::interner::{Interner, narrow};
+use crate::interner::{Interner, SharedInterner, narrow};
 use crate::layout::Level;
 use crate::saturation::Space;
-use crate::table::{Event, Step};
+use crate::{Error, Event, Start, Step, Turn};
 
 /// A step forwards, to a state that the walk has met earlier.
 #[derive(Clone, Copy)]
@@ -93,11 +91,11 @@ impl<'w, 'a> Walk<'w, 'a> {
         let mut all = Vec::new();
 
         for (level, &local) in state.iter().enumerate() {
-            let Level::Server(server) = self.space.layout.levels[level] else { continue };
+            let Level::Server(_) = self.space.layout.levels[level] else { continue };
 
             for position in self.arrivals.get(&local).cloned().unwrap_or_default() {
                 let Space { actors, layout, changes, .. } = self.space;
-                let step = &actors.steps()[position as usize];
+                let step = &actors.steps()[position];
 
                 // Before such a step, a lossy network has all that it has afterwards.
                 let is_vain =
@@ -108,7 +106,7 @@ impl<'w, 'a> Walk<'w, 'a> {
 
                 let mut earlier = state.clone();
                 earlier[level] = step.before;
-                let change = changes.of_step(step, server, layout, *actors)?;
+                let change = changes.of_step(step, layout, *actors)?;
 
                 let onwards = Onwards { step: position, change, state: later };
                 let candidates = self.undo(earlier, change).into_iter();
@@ -207,7 +205,7 @@ struct Costs {
 }
 
 impl Costs {
-    fn new(steps: &[Step], start: &Start) -> Costs {
+    fn new(steps: &SharedInterner<Step>, start: &Start) -> Costs {
         let mut costs = Costs {
             locals: start.locals.iter().map(|it| (*it, 0)).collect(),
             messages: start.messages.iter().map(|it| (*it, 0)).collect(),
@@ -216,7 +214,7 @@ impl Costs {
         let mut has_changed = true;
         while has_changed {
             has_changed = false;
-            for step in steps {
+            for step in steps.iter() {
                 let of_event = match step.event {
                     Event::Message(message) => costs.of_message(message),
                     Event::Timer(_) => 0,

@@ -7,26 +7,26 @@
 //! reachable. So the search can judge and free memory even if some closure would never end.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-use std::rc::Rc;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use foldhash::HashMap;
 
-use crate::Error;
-use crate::actors::{Actors, Start};
+use crate::actors::Actors;
 use crate::cache::Cache;
-use crate::changes::{Change, Changes, Links};
+use crate::changes::{Changes, Links};
 use crate::diagrams::{Diagrams, EMPTY, END, Edge, Set};
 use crate::inboxes::Inboxes;
+use crate::interner::Interner;
 use crate::layout::{Layout, Level};
-use crate::table::Event;
+use crate::relations::{Choice, Relation, any_of};
 use crate::watch::Watch;
+use crate::{Error, Start, Step};
 
-/// A step as saturation needs it: the server's next state, and the first change further down.
+/// Steps as saturation needs them: the server's next state, and what they do further down.
 #[derive(Clone, Copy)]
 struct Move {
     after: u32,
-    change: Option<u32>,
+    relation: Relation,
 }
 
 /// An amount of work. A bug in an actor can add steps for ever without adding a node.
@@ -42,10 +42,11 @@ pub(crate) struct Space<'a> {
     pub(crate) diagrams: Diagrams,
     pub(crate) changes: Changes,
     pub(crate) watch: Watch<'a>,
+    choices: Interner<Choice>,
     images: Cache,
     inboxes: Inboxes,
     /// The moves of a local state for the messages of an inbox, or else for its timers.
-    moves: HashMap<(u32, Option<u32>), Rc<[Move]>>,
+    moves: HashMap<(u32, Option<u32>), Box<[Move]>>,
     pause_at: Size,
     is_paused: bool,
     error: Option<Error>,
@@ -64,6 +65,8 @@ pub(crate) struct Frontier {
 struct Entry {
     local: u32,
     set: Set,
+    /// A subset of `set` that is its own closure.
+    closed: Set,
     is_waiting: bool,
 }
 
@@ -80,6 +83,7 @@ impl<'a> Space<'a> {
             layout,
             diagrams: Diagrams::new(),
             watch,
+            choices: Interner::new(),
             images: Cache::new(),
             inboxes: Inboxes::new(),
             moves: HashMap::default(),
@@ -112,7 +116,8 @@ impl<'a> Space<'a> {
             for value in values {
                 self.diagrams.add(value, set);
             }
-            set = self.diagrams.finish_unsorted(draft);
+            self.diagrams.sort(&draft);
+            set = self.diagrams.finish(draft);
         }
         Ok(set)
     }
@@ -128,16 +133,19 @@ impl<'a> Space<'a> {
         Ok(levels)
     }
 
-    /// A set at a server's level, in which all local states wait.
-    pub(crate) fn frontier(&self, set: Set, level: usize) -> Frontier {
+    /// A set at a server's level. A local state waits if it has more states than in the subset `closed`.
+    pub(crate) fn frontier(&self, set: Set, closed: Set, level: usize) -> Frontier {
         let Level::Server(server) = self.layout.levels[level] else {
             unreachable!("only a server's level takes steps");
         };
 
-        let edges = self.diagrams.edges(set).iter();
-        let entry = |it: &Edge| Entry { local: it.value, set: it.child, is_waiting: true };
-        let waiting = edges.clone().map(|it| Reverse((self.actors.rank(it.value), it.value)));
-        Frontier { level, server, entries: edges.map(entry).collect(), waiting: waiting.collect() }
+        let entries = Vec::from_iter(self.diagrams.edges(set).iter().map(|edge| {
+            let closed = self.diagrams.child(closed, edge.value);
+            Entry { local: edge.value, set: edge.child, closed, is_waiting: edge.child != closed }
+        }));
+        let waiting = entries.iter().filter(|it| it.is_waiting);
+        let waiting = waiting.map(|it| Reverse((self.actors.rank(it.local), it.local))).collect();
+        Frontier { level, server, entries, waiting }
     }
 
     /// All states of the frontier.
@@ -160,11 +168,12 @@ impl<'a> Space<'a> {
     }
 
     pub(crate) fn size(&self) -> Size {
-        Size { cells: self.diagrams.cells(), steps: self.actors.steps().len() }
+        Size { cells: self.diagrams.cells(), steps: self.actors.steps().len() as usize }
     }
 
     fn has_reached(&self, limit: Size) -> bool {
-        self.diagrams.cells() >= limit.cells || self.actors.steps().len() >= limit.steps
+        let Size { cells, steps } = self.size();
+        cells >= limit.cells || steps >= limit.steps
     }
 
     /// Counts a small piece of work. Returns whether the caller has ended the search.
@@ -185,7 +194,8 @@ impl<'a> Space<'a> {
         top: &'s mut Frontier,
         others: impl Iterator<Item = &'s mut Set>,
     ) {
-        let roots = top.entries.iter_mut().map(|it| &mut it.set).chain(others);
+        let roots =
+            top.entries.iter_mut().flat_map(|it| [&mut it.set, &mut it.closed]).chain(others);
         let moved = self.diagrams.collect(roots);
 
         self.images.renumber(|[set, change, image]| {
@@ -194,10 +204,12 @@ impl<'a> Space<'a> {
         self.inboxes
             .known
             .renumber(|[set, link, inbox]| Some([moved.new_number(set)?, link, inbox]));
+        self.diagrams.recycle(moved);
     }
 
-    fn closure(&mut self, set: Set, level: usize) -> Set {
-        if level > self.layout.last_server || self.is_paused {
+    /// No step leaves the subset `closed`, so only the other states need work.
+    fn closure(&mut self, set: Set, closed: Set, level: usize) -> Set {
+        if level > self.layout.last_server || set == closed || self.is_paused {
             return set;
         }
         if let Some(known) = self.diagrams.closure(set) {
@@ -208,12 +220,12 @@ impl<'a> Space<'a> {
             let draft = self.diagrams.begin();
             for position in self.diagrams.positions(set) {
                 let Edge { value, child } = self.diagrams.edge(position);
-                let child = self.closure(child, level + 1);
+                let child = self.closure(child, self.diagrams.child(closed, value), level + 1);
                 self.diagrams.add(value, child);
             }
-            self.diagrams.finish(draft)
+            self.diagrams.finish_like(draft, &[set])
         } else {
-            let mut frontier = self.frontier(set, level);
+            let mut frontier = self.frontier(set, closed, level);
             while self.take_up(&mut frontier) {}
             self.states(&frontier)
         };
@@ -235,19 +247,19 @@ impl<'a> Space<'a> {
         let mut moves = Vec::new();
         let mut set = frontier.entries[position].set;
         loop {
-            let closed = self.closure(set, below);
+            let closed = self.closure(set, frontier.entries[position].closed, below);
             self.list_moves(local, closed, frontier, &mut moves);
 
             set = closed;
             for step in moves.iter().filter(|it| it.after == local) {
-                let image = self.image(set, below, step.change);
-                set = self.diagrams.union(set, image);
+                set = self.image(set, below, step.relation);
             }
 
             frontier.entries[position].set = set;
             if self.must_pause() {
                 return false;
             }
+            frontier.entries[position].closed = closed;
             if set == closed {
                 break;
             }
@@ -256,7 +268,7 @@ impl<'a> Space<'a> {
         frontier.waiting.pop();
         frontier.entries[position].is_waiting = false;
         for step in moves.iter().filter(|it| it.after != local) {
-            let image = self.image(set, below, step.change);
+            let image = self.image(set, below, step.relation);
             self.extend(frontier, step.after, image);
         }
         true
@@ -278,7 +290,9 @@ impl<'a> Space<'a> {
         }
 
         let position = frontier.position(local).unwrap_or_else(|position| {
-            frontier.entries.insert(position, Entry { local, set: EMPTY, is_waiting: false });
+            frontier
+                .entries
+                .insert(position, Entry { local, set: EMPTY, closed: EMPTY, is_waiting: false });
             position
         });
         let entry = &mut frontier.entries[position];
@@ -291,90 +305,121 @@ impl<'a> Space<'a> {
         entry.set = union;
     }
 
-    /// The states of the set after this change and those that follow it.
-    fn image(&mut self, set: Set, level: usize, change: Option<u32>) -> Set {
-        let Some(number) = change else { return set };
+    /// The states that the relation makes of this set.
+    fn image(&mut self, set: Set, level: usize, relation: Relation) -> Set {
+        let number = match relation {
+            Relation::Nothing => return EMPTY,
+            Relation::Same => return set,
+            Relation::Choice(number) => number,
+        };
         if let Some(known) = self.images.get(set.0, number) {
             return Set(known);
         }
 
-        let Change { level: changed, effect, rest } = self.changes.all[number];
         let draft = self.diagrams.begin();
-        let image = if level < changed {
+        let mut lower = relation;
+        while let Relation::Choice(number) = lower
+            && self.choices[number].level == level
+        {
+            self.add_effect(set, self.choices[number]);
+            lower = self.choices[number].other;
+        }
+
+        if lower != Relation::Nothing {
             for position in self.diagrams.positions(set) {
                 let Edge { value, child } = self.diagrams.edge(position);
-                let child = self.image(child, level + 1, change);
+                let child = self.image(child, level + 1, lower);
                 self.diagrams.add(value, child);
             }
-            self.diagrams.finish(draft)
-        } else {
-            for position in self.diagrams.positions(set) {
-                // One image can take long. A search that has ended uses no set again, so it may be wrong.
-                if self.is_stopped() {
-                    break;
-                }
+        }
+        if lower != relation {
+            self.diagrams.sort(&draft);
+        }
 
-                let Edge { value, child } = self.diagrams.edge(position);
-                let results = self.changes.apply(effect, value, self.actors);
-                if !results.is_empty() {
-                    let child = self.image(child, level + 1, rest);
-                    results.for_each(|it| self.diagrams.add(self.changes.result(it), child));
-                }
-            }
-            self.diagrams.finish_unsorted(draft)
-        };
-
+        let image = self.diagrams.finish_like(draft, &[set]);
         self.images.put(set.0, number, image.0);
         image
+    }
+
+    /// Adds to the innermost draft what this choice's effect makes of the set at its level.
+    fn add_effect(&mut self, set: Set, Choice { level, effect, rest, .. }: Choice) {
+        // One image can take long. A search that has ended uses no set again, so it may be wrong.
+        if self.is_stopped() {
+            return;
+        }
+
+        for position in self.diagrams.positions(set) {
+            let Edge { value, child } = self.diagrams.edge(position);
+            let results = self.changes.apply(effect, value, self.actors);
+            if !results.is_empty() {
+                let child = self.image(child, level + 1, rest);
+                results.for_each(|it| self.diagrams.add(self.changes.result(it), child));
+            }
+        }
     }
 
     /// The moves of a local state for its timers, and for each message that the set has for it.
     fn list_moves(&mut self, local: u32, set: Set, frontier: &Frontier, moves: &mut Vec<Move>) {
         moves.clear();
-        self.add_moves(local, frontier.server, None, moves);
+        self.add_moves(local, None, moves);
 
         for position in 0..self.layout.incoming[frontier.server].len() {
             let link = self.layout.incoming[frontier.server][position];
-            let inbox =
-                self.inboxes.of(set, frontier.level + 1, link, &self.diagrams, &self.changes);
-            self.add_moves(local, frontier.server, Some(inbox), moves);
+            let parts = (&self.layout, &self.diagrams, &self.changes);
+            let inbox = self.inboxes.of(set, frontier.level + 1, link, parts);
+            self.add_moves(local, Some(inbox), moves);
         }
     }
 
-    fn add_moves(&mut self, local: u32, server: usize, inbox: Option<u32>, moves: &mut Vec<Move>) {
+    fn add_moves(&mut self, local: u32, inbox: Option<u32>, moves: &mut Vec<Move>) {
         if let Some(known) = self.moves.get(&(local, inbox)) {
             return moves.extend_from_slice(known);
         }
 
-        let events: Vec<Event> = match inbox {
-            Some(inbox) => self.inboxes.all[inbox].iter().copied().map(Event::Message).collect(),
-            None => (0..self.actors.timer_count(local)).map(Event::Timer).collect(),
-        };
-
-        let start = moves.len();
-        for event in events {
-            match self.learn(local, server, event) {
-                Ok(learned) => moves.extend(learned),
-                Err(error) => self.error = Some(error),
+        match self.learn(local, inbox) {
+            Ok(learned) => {
+                moves.extend_from_slice(&learned);
+                self.moves.insert((local, inbox), learned.into());
             }
+            Err(error) => self.error = Some(error),
         }
-        self.moves.insert((local, inbox), moves[start..].into());
     }
 
-    /// `None` if the event adds no state, or takes the server outside the bounds.
-    fn learn(&mut self, local: u32, server: usize, event: Event) -> Result<Option<Move>, Error> {
-        let Some(position) = self.actors.step(local, event)? else { return Ok(None) };
-        let step = &self.actors.steps()[position as usize];
-
-        // An ignored message stays in flight if it may repeat. Otherwise it is as good as lost.
-        let Links { is_lossy, duplicates, .. } = self.changes.links;
-        let is_ignored = step.after == local && step.sent.is_empty();
-        if (is_ignored && (is_lossy || duplicates)) || self.actors.summary(step.after).is_none() {
-            return Ok(None);
+    fn learn(&mut self, local: u32, inbox: Option<u32>) -> Result<Vec<Move>, Error> {
+        let mut steps = Vec::new();
+        match inbox {
+            None => steps = self.actors.timeouts(local)?,
+            Some(inbox) => {
+                for &message in &self.inboxes.all[inbox] {
+                    steps.extend(self.actors.delivery(local, message)?);
+                }
+            }
         }
 
-        let change = self.changes.of_step(step, server, &self.layout, self.actors)?;
-        Ok(Some(Move { after: step.after, change }))
+        let mut chains = BTreeMap::<u32, Vec<Option<u32>>>::new();
+        for number in steps {
+            let step = &self.actors.steps()[number];
+            if self.adds_states(step) {
+                // A move that leaves its server as it is also keeps the states from which it starts.
+                let kept = || Vec::from_iter((step.after == local).then_some(None));
+                let chain = self.changes.of_step(step, &self.layout, self.actors)?;
+                chains.entry(step.after).or_insert_with(kept).push(chain);
+            }
+        }
+
+        let moves = chains.into_iter().map(|(after, chains)| Move {
+            after,
+            relation: any_of(&chains, &self.changes, &mut self.choices),
+        });
+        Ok(moves.collect())
+    }
+
+    /// False also if the step takes its server outside the bounds.
+    fn adds_states(&self, step: &Step) -> bool {
+        // An ignored message stays in flight if it may repeat. Otherwise it is as good as lost.
+        let Links { is_lossy, duplicates, .. } = self.changes.links;
+        let is_ignored = step.after == step.before && step.sent.is_empty();
+        !(is_ignored && (is_lossy || duplicates)) && self.actors.summary(step.after).is_some()
     }
 }
 

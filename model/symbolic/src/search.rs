@@ -6,14 +6,15 @@ use std::ops::ControlFlow;
 use stateright::Model;
 use stateright::actor::{Actor, ActorModel, LossyNetwork, Network};
 
-use crate::actors::{Guided, Start, Turn, decides};
+use crate::actors::{Guided, decides};
 use crate::changes::Links;
+use crate::diagrams::EMPTY;
 use crate::judge::Judge;
 use crate::layout::Layout;
 use crate::run::Walk;
 use crate::saturation::{Size, Space};
 use crate::watch::Watch;
-use crate::{Action, Error, Guide, Progress, Question, Stage, next_state};
+use crate::{Action, Error, Guide, Progress, Question, Stage, Start, Turn, next_state};
 
 /// The first rounds are short, so that a near violation ends the search at once.
 const FIRST_ROUND: Size = Size { cells: 256, steps: 16 };
@@ -53,7 +54,7 @@ impl Search<'_> {
     ///
     /// # Errors
     /// If the search cannot follow every step of the model, or its guide is wrong.
-    pub fn run<A: Actor<Msg: Ord, Timer: Ord>, C>(
+    pub fn run<A: Actor<Msg: Ord, Timer: Ord> + Clone, C>(
         &self,
         model: &ActorModel<A, C>,
         guide: &impl Guide<A>,
@@ -61,7 +62,7 @@ impl Search<'_> {
         self.run_with(model, guide, FEW_CELLS)
     }
 
-    pub(crate) fn run_with<A: Actor<Msg: Ord, Timer: Ord>, C>(
+    pub(crate) fn run_with<A: Actor<Msg: Ord, Timer: Ord> + Clone, C>(
         &self,
         model: &ActorModel<A, C>,
         guide: &impl Guide<A>,
@@ -81,7 +82,7 @@ impl Search<'_> {
             self.rounds(space, &start, few_cells)?;
 
         let run = run.map(|(goal, turns)| {
-            let actions = turns.into_iter().map(|turn| actors.action(turn));
+            let actions = turns.into_iter().map(|turn| actors.table.action(turn));
             let replayed = self.replay(model, goal, actions);
             replayed.map(|it| (goal, it)).ok_or(Error::FalseRun(model.properties[goal].name))
         });
@@ -96,7 +97,7 @@ impl Search<'_> {
     ) -> Result<Outcome<Turn>, Error> {
         let mut judge = Judge::new(self.questions, &space.layout);
         let mut first = space.first_states(start)?;
-        let mut top = space.frontier(first, 0);
+        let mut top = space.frontier(first, EMPTY, 0);
         let mut round = FIRST_ROUND;
         let mut run = None;
         let mut is_complete = false;

@@ -2,15 +2,16 @@
 
 mod pages;
 
+use std::collections::HashSet;
+
 use pages::{README, figures_beside, table};
 use quorate_actors::search::{Outcome, search};
 use quorate_actors::{
-    BUGS, Bug, Invariant, PROPERTIES, REFINES, RaftModel, SCENARIOS, Scenario, model, model_for,
-    property_names, symmetry, uses_symmetry,
+    BUGS, Bug, Invariant, PROPERTIES, REFINES, RaftModel, SCENARIOS, Scenario, SmallModel, model,
+    model_for, property_names, uses_symmetry,
 };
 use serde_json::Value;
-use stateright::util::HashableHashSet;
-use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model, Path};
+use stateright::{Checker, Model, Path};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -27,21 +28,14 @@ fn look_for(property: &str, scenario: &str, bug: Bug) -> Outcome {
     search(model_for(named(scenario), bug, Some(property)), Some(property), 1, &|_| {})
 }
 
-fn checker_of(model: RaftModel) -> CheckerBuilder<RaftModel> {
-    let representative = symmetry(&model.cfg);
-    if uses_symmetry(&model) {
-        model.checker().symmetry_fn(representative)
-    } else {
-        model.checker()
-    }
+/// Whether one of these properties fails. Only asks Stateright, because a short run takes longer to find.
+fn fails(mut model: RaftModel, properties: &[&str]) -> bool {
+    model.properties.retain(|it| properties.contains(&it.name));
+    !SmallModel::new(model).checker().spawn_dfs().join().discoveries().is_empty()
 }
 
-/// Only asks Stateright, because a short run takes longer to find.
 fn breaks(bug: Bug, property: &'static str, scenario: Scenario) -> bool {
-    let model = model_for(scenario, bug, Some(property));
-    let checker =
-        checker_of(model).finish_when(HasDiscoveries::AnyOf([property].into())).spawn_dfs();
-    checker.join().discovery(property).is_some()
+    fails(model_for(scenario, bug, Some(property)), &[property])
 }
 
 #[test]
@@ -123,10 +117,8 @@ fn each_bug_to_try_does_harm_in_its_scenario() {
         let scenario = named(row[0]);
         let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == row[9]);
 
-        let checker = checker_of(model(scenario, bug.expect("the bug exists")));
-        let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
-
-        if property_names().all(|property| checker.discovery(property).is_none()) {
+        let planted = model(scenario, bug.expect("the bug exists"));
+        if !fails(planted, &Vec::from_iter(property_names())) {
             harmless.push(format!("{} {}", row[0], row[9]));
         }
     }
@@ -139,6 +131,12 @@ fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
     let mut unbroken = Vec::new();
     for scenario in recorded["scenarios"].as_array().expect("a list") {
         let name = scenario["name"].as_str().expect("a text");
+
+        // `actor_symbolic.rs` plants the bugs of the symbolic search.
+        if named(name).is_per_link {
+            continue;
+        }
+
         for &Invariant { name: property, bugs, .. } in
             PROPERTIES.iter().filter(|it| it.is_claimed())
         {
@@ -212,15 +210,16 @@ fn assert_loses_no_class_of_states(scenario: Scenario) {
 /// many states the symmetry saves.
 fn compare_with_plain_search(scenario: Scenario) -> usize {
     let plain = model(scenario, Bug::None);
-    let mut open = plain.init_states();
-    let mut states = HashableHashSet::new();
+    let small = SmallModel::new(plain.clone()).with_symmetry(false);
+    let mut open = small.init_states();
+    let mut states = HashSet::new();
     while let Some(state) = open.pop() {
-        if Model::within_boundary(&plain, &state) && states.insert(state.clone()) {
-            open.extend(plain.next_states(&state));
+        if states.insert(state.clone()) {
+            open.extend(small.next_states(&state));
         }
     }
 
-    let classes: HashableHashSet<_> = states.iter().map(symmetry(&scenario)).collect();
+    let classes: HashSet<_> = states.iter().map(|it| small.class(it)).collect();
 
     // A user's record in `PROPERTIES` turns the symmetry off.
     let expected = if uses_symmetry(&plain) { classes.len() } else { states.len() };
@@ -247,7 +246,7 @@ fn symmetry_loses_no_class_of_states_with_slow_disks_snapshots_or_reads() {
 
 #[test]
 fn symmetry_loses_no_class_of_states_with_lost_disks_handovers_or_new_servers() {
-    for name in ["wipe", "handover", "even", "add", "join", "reload"] {
+    for name in ["wipe", "late", "handover", "even", "add", "join", "reload"] {
         assert_loses_no_class_of_states(named(name));
     }
 }
@@ -259,6 +258,9 @@ fn symmetry_loses_no_class_of_states_in_generated_scenarios() {
         "change-plain-0-to-123",
         "change-plain-0123-to-123",
         "change-plain-01234-to-1",
+        "change-plain-0-to-01234",
+        "change-plain-012-to-34",
+        "change-duel-012-to-3",
         "change-rivals-012-to-0",
         "change-handover-0-to-12",
         "change-crash-012-to-0-demote",
@@ -288,7 +290,7 @@ fn symmetry_loses_no_class_of_states_with_rarer_steps() {
     }
 
     // Each server has a part of its own in these, and no crash or read is counted.
-    for name in ["late", "eight", "transfer", "alone", "compact", "evict", "mixed"] {
+    for name in ["eight", "transfer", "alone", "compact", "evict", "mixed"] {
         assert_eq!(compare_with_plain_search(named(name)), 0, "{name}");
     }
 }

@@ -3,12 +3,13 @@
 use std::num::NonZeroUsize;
 
 use quorate_actors::results::wrapped;
-use quorate_actors::{DEEP, SCENARIOS, Scenario};
+use quorate_actors::{DEEP, SCENARIOS, Scenario, symbolic_defaults};
 use serde_json::Value;
 
 /// The default scenarios that `--deep` does not search.
 pub(crate) fn left_out() -> impl Iterator<Item = Scenario> {
-    SCENARIOS.into_iter().filter(|usual| DEEP.iter().all(|deep| deep.name != usual.name))
+    let defaults = SCENARIOS.into_iter().chain(symbolic_defaults());
+    defaults.filter(|usual| DEEP.iter().all(|deep| deep.name != usual.name))
 }
 
 /// One paragraph that names those scenarios.

@@ -3,7 +3,7 @@
 use quorate_actors::results::wrapped;
 use quorate_actors::{
     BUGS, Bug, DEEP, LARGE, SCENARIOS, Scenario, WALKS, every_change, families, model,
-    symbolic_families,
+    symbolic_defaults, symbolic_families,
 };
 
 use crate::options::{Flag, OPTIONS};
@@ -57,7 +57,7 @@ pub(crate) fn help() -> String {
         families().partition(|(_, scenarios)| every_change().any(|it| it == scenarios[0]));
 
     let lists = [
-        format!("Default scenarios: {}", names(&SCENARIOS)),
+        format!("Default scenarios: {} {}", names(&SCENARIOS), names(&symbolic_defaults())),
         format!("Default random walks: {}", names(&WALKS)),
         format!("Scenarios of --deep: {}", names(DEEP)),
         format!("Further scenarios: {}", names(&further)),
@@ -84,7 +84,10 @@ pub(crate) fn unknown(word: &str) -> String {
     let error = format!("{word:?} is not a scenario, a bug, a property or an option.");
 
     // These names are so alike that the nearest one would mostly be another change.
-    if word.starts_with("change-") || word.starts_with("everything-0") {
+    if word.starts_with("change-")
+        || word.starts_with("everything-0")
+        || word.starts_with("everything-lease-")
+    {
         return wrapped(&format!("{error} {NAMES_OF_CHANGES}"), "");
     }
 

@@ -132,6 +132,10 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
     if request.is_whole_deep_check() && report.run().is_none() {
         paragraphs.push(deep::limits());
     }
+    if let Some(reason) = request.why_not_symbolic().filter(|_| report.run().is_none()) {
+        let note = format!("This check leaves out the symbolic searches, because {reason}.");
+        paragraphs.push(wrapped(&note, ""));
+    }
     if request.verbose {
         paragraphs.push(tables::details(report));
     }

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Instant;
 
-use quorate_actors::search::DEFAULT_SEED;
+use quorate_actors::search::{DEFAULT_SEED, slow_conditions};
 use quorate_actors::{
     BUGS, Bug, DEEP, REFINES, RaftModel, SCENARIOS, Scenario, WALKS, every_change, families,
-    model_for, symbolic_families,
+    model_for, symbolic_defaults, symbolic_families,
 };
 use quorate_spec::Term;
 
@@ -93,19 +93,39 @@ impl Request {
 
     /// The scenarios to search, with the user's bounds.
     pub(crate) fn scenarios(&self) -> Vec<Scenario> {
-        // A scenario that shows a bug's harm also has its wrong step.
-        let harm = self.property.filter(|name| *name != REFINES);
-        let catches_the_bug = BUGS.iter().find(|(bug, _, broken)| {
-            *bug == self.bug && harm.is_none_or(|wanted| broken.contains(&wanted))
-        });
-
-        let scenarios = match catches_the_bug {
+        let scenarios = match self.scenario_for_the_bug() {
             _ if !self.named.is_empty() => self.named.clone(),
             _ if self.deep => DEEP.to_vec(),
-            Some((_, name, _)) => Vec::from_iter(Scenario::named(name)),
-            None => [&SCENARIOS[..], &WALKS].concat(),
+            Some(scenario) => vec![scenario],
+            None if self.why_not_symbolic().is_some() => [&SCENARIOS[..], &WALKS].concat(),
+            None => [&SCENARIOS[..], &symbolic_defaults(), &WALKS].concat(),
         };
         scenarios.into_iter().map(|scenario| self.bounds.applied_to(scenario)).collect()
+    }
+
+    /// A scenario that catches the planted bug.
+    fn scenario_for_the_bug(&self) -> Option<Scenario> {
+        // A scenario that shows a bug's harm also has its wrong step.
+        let harm = self.property.filter(|name| *name != REFINES);
+        let (_, name, _) = BUGS.iter().find(|(bug, _, broken)| {
+            *bug == self.bug && harm.is_none_or(|wanted| broken.contains(&wanted))
+        })?;
+        Scenario::named(name)
+    }
+
+    /// Why this is the default check without its symbolic searches, if it is.
+    pub(crate) fn why_not_symbolic(&self) -> Option<&'static str> {
+        if !self.named.is_empty() || self.deep || self.scenario_for_the_bug().is_some() {
+            None
+        } else if self.coverage {
+            Some("they count no steps")
+        } else if self.bug != Bug::None {
+            Some("a planted bug can keep them from ending")
+        } else if !slow_conditions(&self.model(symbolic_defaults()[0])).is_empty() {
+            Some("your own or edited condition would have to see each of their billions of states")
+        } else {
+            None
+        }
     }
 
     /// The model that a search of this scenario takes.

@@ -4,7 +4,7 @@ use super::bounds::changed_bounds;
 use super::{DEFAULT_SEED, Outcome};
 use crate::names::is_built_in;
 use crate::scenarios::family_of;
-use crate::{Bug, SCENARIOS, Scenario, WALKS};
+use crate::{Bug, SCENARIOS, Scenario, WALKS, symbolic_defaults};
 
 pub(super) const PROGRAM: &str = "cargo run -p quorate-actors --";
 
@@ -51,7 +51,10 @@ pub(super) fn command_for_harm(
     seed: u64,
     is_searched: bool,
 ) -> String {
-    let is_default = SCENARIOS.iter().chain(&WALKS).any(|it| it.name == scenario.name);
+    let is_default = [&SCENARIOS[..], &symbolic_defaults(), &WALKS]
+        .concat()
+        .iter()
+        .any(|it| it.name == scenario.name);
     let is_unchanged = changed_bounds(scenario).is_empty() && seed == DEFAULT_SEED;
 
     // The default check has no lost snapshot and no durable store, so this family takes its place.

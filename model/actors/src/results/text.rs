@@ -1,5 +1,8 @@
 //! Numbers and paragraphs for a terminal.
 
+/// The columns of a terminal.
+pub(super) const WIDTH: usize = 80;
+
 /// The number with its noun, such as "1 term" or "2 terms".
 pub(super) fn count(number: u64, noun: &str) -> String {
     let ending = if number == 1 { "" } else { "s" };
@@ -31,7 +34,7 @@ pub fn wrapped(text: &str, indent: &str) -> String {
     for word in text.split(' ') {
         match lines.last_mut() {
             None => lines.push(word.into()),
-            Some(line) if line.len() + word.len() < 80 => *line += &format!(" {word}"),
+            Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
             Some(_) => lines.push(format!("{indent}{word}")),
         }
     }

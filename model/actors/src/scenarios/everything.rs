@@ -35,12 +35,74 @@ const FIVE: Scenario = Scenario {
     ..EVERYTHING
 };
 
-static FAMILIES: LazyLock<[(&str, Vec<Scenario>); 3]> = LazyLock::new(|| {
-    [family("everything", EVERYTHING), family("everything-lease", LEASE), (FIVE.name, vec![FIVE])]
+/// The leader removes both followers. Each further feature meets this change, if the search can end.
+const REMOVE: Scenario = Scenario { new_voters: Some(group(&[0])), ..EVERYTHING };
+
+/// Each adds one feature.
+const FURTHER: [Scenario; 7] = [
+    Scenario {
+        name: "everything-handover",
+        witnesses: &["HandoverMeetsVote", "ChangeCompleted"],
+        has_transfers: true,
+        ..REMOVE
+    },
+    Scenario {
+        name: "everything-snapshot",
+        witnesses: &["SnapshotHasChange", "ChangeCompleted"],
+        has_snapshots: true,
+        ..REMOVE
+    },
+    Scenario {
+        name: "everything-command",
+        witnesses: &["CommandCommitted", "ChangeCompleted"],
+        commands: Some(1),
+        ..REMOVE
+    },
+    Scenario {
+        name: "everything-third",
+        witnesses: &["ThirdTermLed", "LateVote"],
+        max_term: Term(3),
+        may_campaign: Some(group(&[0, 1])),
+        ..EVERYTHING
+    },
+    Scenario {
+        name: "everything-wipe",
+        witnesses: &["LostVoterAsked"],
+        loses_disks: true,
+        ..EVERYTHING
+    },
+    Scenario {
+        name: "everything-stall",
+        witnesses: &["VoteAwaitsDisk"],
+        has_slow_disks: true,
+        ..EVERYTHING
+    },
+    Scenario {
+        name: "everything-alone",
+        witnesses: &["OnlyVoterWaits", "ChangeCompleted"],
+        servers: group(&[0, 1]),
+        voters: group(&[0, 1]),
+        new_learners: group(&[1]),
+        has_slow_disks: true,
+        ..REMOVE
+    },
+];
+
+static FAMILIES: LazyLock<Vec<(&str, Vec<Scenario>)>> = LazyLock::new(|| {
+    let mut all = vec![family("everything", EVERYTHING), family("everything-lease", LEASE)];
+    all.extend([FIVE].into_iter().chain(FURTHER).map(|only| (only.name, vec![only])));
+    all
 });
 
-/// The name and the scenarios of each family of the symbolic search. `everything-five` is the only
-/// scenario of its family.
+/// The scenarios of the symbolic search that the program searches by default, after
+/// [`SCENARIOS`](super::SCENARIOS).
+pub fn symbolic_defaults() -> [Scenario; 2] {
+    let names = ["everything-012-to-0", "everything-lease-012-to-01"];
+    names.map(|name| Scenario::named(name).expect("a family has this change"))
+}
+
+/// The name and the scenarios of each family of the symbolic search. Only `everything` and
+/// `everything-lease` have more than one scenario.
 pub fn symbolic_families() -> impl Iterator<Item = (&'static str, &'static [Scenario])> {
     FAMILIES.iter().map(|(name, scenarios)| (*name, &scenarios[..]))
 }

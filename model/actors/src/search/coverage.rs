@@ -5,10 +5,12 @@ use std::fmt::{self, Display, Formatter};
 use std::sync::Arc;
 
 use quorate_spec::Kind;
+use quorate_symbolic::Turn;
 use stateright::Model;
 use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
+use stateright::actor::Envelope;
 
-use crate::{Action, Msg, RaftModel, State, Timer};
+use crate::{Action, Msg, RaftModel, SmallModel, SmallState, State, Timer};
 
 /// A step without its servers and contents.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -68,14 +70,27 @@ impl Coverage {
     }
 
     /// The counts of all steps from this state.
-    pub(super) fn of_state(model: &RaftModel, state: &State) -> Coverage {
+    pub(super) fn of_state(small: &SmallModel, state: &SmallState) -> Coverage {
+        let mut turns = Vec::new();
+        small.actions(state, &mut turns);
+
         let mut coverage = Coverage::default();
-        for (action, next) in model.next_steps(state) {
-            coverage.count(model, state, &action, &next);
+        for turn in turns {
+            let next = small.after(state, turn);
+            let is_change = match turn {
+                Turn::Step(number) => {
+                    small.table.step(number).after != small.table.step(number).before
+                }
+                Turn::Loss(_) => false,
+            };
+
+            coverage.enable(small.messages(&next));
+            coverage.count_one(&small.action(turn), small.is_within_bounds(&next), is_change);
         }
         coverage
     }
 
+    /// Counts a step of a walk.
     pub(crate) fn count(
         &mut self,
         model: &RaftModel,
@@ -83,20 +98,27 @@ impl Coverage {
         action: &Action,
         next: &State,
     ) {
-        for envelope in next.network.iter_deliverable() {
+        let mut servers = state.actor_states.iter().zip(&next.actor_states);
+        let is_change = servers.any(|(old, new)| !Arc::ptr_eq(old, new) && old != new);
+
+        self.enable(next.network.iter_deliverable());
+        self.count_one(action, Model::within_boundary(model, next), is_change);
+    }
+
+    fn enable<'a>(&mut self, messages: impl Iterator<Item = Envelope<&'a Msg>>) {
+        for envelope in messages {
             self.steps.entry(StepKind::of_message(envelope.msg)).or_default();
         }
+    }
 
+    fn count_one(&mut self, action: &Action, is_within_bounds: bool, is_change: bool) {
         let counts = self.steps.entry(StepKind::of(action)).or_default();
-        if !Model::within_boundary(model, next) {
+        if is_within_bounds {
+            counts.taken += 1;
+            counts.changed += usize::from(is_change);
+        } else {
             counts.left_out += 1;
-            return;
         }
-
-        let mut servers = state.actor_states.iter().zip(&next.actor_states);
-        counts.taken += 1;
-        counts.changed +=
-            usize::from(servers.any(|(old, new)| !Arc::ptr_eq(old, new) && old != new));
     }
 }
 

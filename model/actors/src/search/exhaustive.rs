@@ -1,9 +1,8 @@
 //! Runs Stateright's search, which visits every state of a scenario.
 
-use std::collections::BTreeSet;
 use std::panic::resume_unwind;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -11,15 +10,9 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::outcome::{Depth, Findings, Run};
 use super::shorten::shorten;
-use super::{Coverage, Searcher, Sightings, Stage, decides, is_safety};
-use crate::symmetry::symmetry_of;
-use crate::{Action, RaftModel, Setup};
-
-/// Stateright's own time limit does not stop a search with one thread. A property of this name does.
-/// The null character keeps it apart from the names that users choose.
-const STOP: &str = "\0stop";
-
-const UNPOISONED: &str = "no thread panics with this lock";
+use super::watched::{NO_GOAL, STOP, Watched};
+use super::{Searcher, Sightings, Stage, decides};
+use crate::{Action, RaftModel, SmallModel};
 
 /// The way on which Stateright has reached a goal. It has many detours.
 struct LongRun {
@@ -70,22 +63,16 @@ impl Searcher<'_> {
             return Ok((Findings::default(), None));
         }
 
-        let watched = self.watched(model, stage);
-        let Setup { sightings, is_stopped, coverage, .. } = watched.cfg.clone();
-        let ends = self.goals(model).map(|goal| goal.name).chain([STOP]).collect();
-
-        // Only Stateright's depth-first search knows symmetry.
-        let mut builder = watched.checker().threads(threads);
-        if let Some(representative) = symmetry_of(model) {
-            builder = builder.symmetry_fn(representative);
-        }
-        let mut checker = builder.finish_when(HasDiscoveries::AnyOf(ends)).spawn_dfs();
+        let builder = self.watched(model, stage).checker().threads(threads);
+        let mut checker =
+            builder.finish_when(HasDiscoveries::AnyOf([NO_GOAL, STOP].into())).spawn_dfs();
 
         // When one thread ends or panics, Stateright ends the others.
         let handles = checker.handles();
+        let watched = checker.model();
         while !handles.iter().all(JoinHandle::is_finished) {
             if self.is_stopped(stage, checker.unique_state_count()) {
-                is_stopped.store(true, Ordering::Relaxed);
+                watched.is_stopped.store(true, Ordering::Relaxed);
             }
             thread::sleep(Duration::from_millis(5));
         }
@@ -93,59 +80,40 @@ impl Searcher<'_> {
             handle.join()?;
         }
 
-        let mut paths = checker.discoveries();
-        paths.remove(STOP);
-        let mut decided = BTreeSet::from_iter(paths.keys().copied());
-        decided.extend(sightings.decided().map(|witness| witness.name));
-
-        let long_run = self.goals(model).find_map(|goal| {
-            let actions = paths.remove(goal.name)?.into_actions();
-            Some(LongRun { goal: goal.clone(), actions })
+        let long_run = checker.discovery(NO_GOAL).map(|path| {
+            let goal = watched.small.read(path.last_state(), |_, last| {
+                self.goals(model).find(|goal| decides(goal, model, last))
+            });
+            let actions = path.into_actions().into_iter().map(|it| watched.small.action(it));
+            LongRun {
+                goal: goal.expect("the run ends at a goal").clone(),
+                actions: actions.collect(),
+            }
         });
-        let is_complete = long_run.is_none() && !is_stopped.load(Ordering::Relaxed);
 
-        let states = checker.unique_state_count();
-        let coverage = coverage.map(|counts| counts.lock().expect(UNPOISONED).clone());
-
-        // Stateright gives the first state the depth 1.
-        let depth = Depth { complete: 0, longest: checker.max_depth().saturating_sub(1) };
-        Ok((Findings { decided, states, run: None, is_complete, depth, coverage }, long_run))
+        let decided = watched.goals.decided().chain(watched.others.decided());
+        let findings = Findings {
+            decided: decided.map(|it| it.name).collect(),
+            states: checker.unique_state_count(),
+            run: None,
+            is_complete: long_run.is_none() && !watched.is_stopped(),
+            // Stateright gives the first state the depth 1.
+            depth: Depth { complete: 0, longest: checker.max_depth().saturating_sub(1) },
+            coverage: watched.coverage(),
+        };
+        Ok((findings, long_run))
     }
 
-    /// The model with the property [`STOP`], which also notes the witnesses and counts the steps.
-    /// Stateright would store a new path for each state that shows a witness.
-    /// It still judges all properties itself.
-    fn watched(&self, model: &RaftModel, stage: Stage) -> RaftModel {
-        let all = model.properties.iter().cloned();
-        let (judged, witnesses) = all.partition(|it| is_safety(it) || self.is_goal(it));
-
-        let sightings = Arc::new(Sightings::of(witnesses));
-        let coverage = self.new_coverage(model, stage).map(|counts| Arc::new(Mutex::new(counts)));
-        let cfg = Setup {
-            sightings,
-            coverage,
-            boundary: model.within_boundary,
-            ..Setup::new(model.cfg.scenario)
-        };
-
-        let mut watched = RaftModel { cfg, properties: judged, ..model.clone() };
-
-        // Stateright looks for an end only after 1,500 states, whose successors can take gigabytes.
-        watched.within_boundary = |setup, state| {
-            !setup.is_stopped.load(Ordering::Relaxed) && (setup.boundary)(setup, state)
-        };
-
-        watched.properties.push(Property::sometimes(STOP, |model: &RaftModel, state| {
-            model.cfg.sightings.note(model, state);
-
-            let is_stopped = model.cfg.is_stopped.load(Ordering::Relaxed);
-            if let Some(total) = model.cfg.coverage.as_ref().filter(|_| !is_stopped) {
-                let counts = Coverage::of_state(model, state);
-                total.lock().expect(UNPOISONED).add(&counts);
-            }
-            is_stopped
-        }));
-        watched
+    fn watched(&self, model: &RaftModel, stage: Stage) -> Watched {
+        let (goals, others) = model.properties.iter().cloned().partition(|it| self.is_goal(it));
+        Watched {
+            small: SmallModel::new(model.clone()),
+            goals: Sightings::of(goals),
+            others: Sightings::of(others),
+            has_run: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
+            coverage: self.new_coverage(model, stage).map(Mutex::new),
+        }
     }
 
     /// `None` after an interruption, because no command could find a half-shortened run again.

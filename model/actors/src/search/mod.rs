@@ -1,6 +1,6 @@
 //! Searches one scenario, and gives each property a verdict.
 //!
-//! `exhaustive.rs` calls Stateright, and `symbolic/` calls the symbolic search. Only these two can say
+//! `exhaustive.rs` lets Stateright search the model of `watched.rs`, and `symbolic/` calls the symbolic search. Only these two can say
 //! that a property holds. `outcome.rs` decides the verdicts, and `refusals.rs` checks the question first.
 //! The other files look for runs, shorten them, count their steps, and watch the memory.
 
@@ -15,6 +15,7 @@ mod shorten;
 mod shortest;
 mod sightings;
 mod symbolic;
+mod watched;
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -29,8 +30,8 @@ use memory::MemoryGauge;
 pub use memory::{parse_size, usable_memory};
 use outcome::Findings;
 pub use outcome::{Depth, Outcome, Run, Verdict};
-pub(crate) use sightings::Sightings;
-pub use symbolic::slow_conditions;
+use sightings::Sightings;
+pub use symbolic::{OUTLINE_AND_LINK_READERS, OUTLINE_READERS, Outline, slow_conditions};
 
 /// The seed of the walks, unless the user chooses another.
 pub const DEFAULT_SEED: u64 = 1;

@@ -8,7 +8,7 @@ use super::shorten::shorten;
 use super::shortest::{End, shortest};
 use super::{Coverage, Searcher, Sightings, Stage, decides};
 use crate::walk::sample;
-use crate::{RaftModel, State, servers_of};
+use crate::{RaftModel, SmallModel, State, servers_of};
 
 impl Searcher<'_> {
     /// Looks for a shortest run to a goal, within so many states.
@@ -17,12 +17,14 @@ impl Searcher<'_> {
         let mut coverage = self.new_coverage(model, stage);
         let mut longest = 0;
 
-        let end = shortest(model, most, &mut |state, depth| {
+        let small = SmallModel::new(model.clone());
+        let end = shortest(&small, most, &mut |state, depth| {
             longest = depth;
             if let Some(total) = &mut coverage {
-                total.add(&Coverage::of_state(model, state));
+                total.add(&Coverage::of_state(&small, state));
             }
-            visits.ends_at(state) || self.has_used_half_of_the_memory()
+            small.read(state, |_, state| visits.ends_at(state))
+                || self.has_used_half_of_the_memory()
         });
 
         let depth = Depth { complete: longest.saturating_sub(1), longest };

@@ -8,8 +8,7 @@ use super::decides;
 use crate::{RaftModel, State};
 
 /// One flag for each property or witness. All threads of a search share the flags.
-#[derive(Default)]
-pub(crate) struct Sightings(Vec<(Property<RaftModel>, AtomicBool)>);
+pub(super) struct Sightings(Vec<(Property<RaftModel>, AtomicBool)>);
 
 impl Sightings {
     pub(super) fn of(properties: Vec<Property<RaftModel>>) -> Sightings {

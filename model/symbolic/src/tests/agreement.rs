@@ -11,7 +11,7 @@ use stateright::{Checker, Model, Path};
 use super::planted::IS_PLANTED;
 use super::random::{RandomActor, RandomModel, State, draw, model};
 use crate::plain::in_flight;
-use crate::{Action, Outcome, Plain, Question, Reads, Search};
+use crate::{Action, Guide, Outcome, Plain, Question, Reads, Search};
 
 /// No search of these models reports so often, unless a bug keeps it from ending.
 const MOST_REPORTS: usize = 10_000;
@@ -87,7 +87,7 @@ fn a_bug_in_the_diagrams_fails_the_comparison() {
     assert!((0..100).any(|seed| plain_states(seed).is_some_and(|it| !agrees(seed, &it))));
 }
 
-/// The witnesses look for the target's servers, then also for its first message, then for all of it.
+/// The witnesses look for each part of the target that a condition may read, in the order of [`Reads`].
 fn with_witnesses(seed: u64, target: State) -> RandomModel {
     fn target_of(model: &RandomModel) -> &State {
         model.cfg.target.as_ref().expect("the test has chosen one")
@@ -96,15 +96,25 @@ fn with_witnesses(seed: u64, target: State) -> RandomModel {
         let target = target_of(model);
         state.actor_states == target.actor_states && state.timers_set == target.timers_set
     }
+    fn has_outlines(model: &RandomModel, state: &State) -> bool {
+        let mut servers = state.actor_states.iter().zip(&target_of(model).actor_states);
+        servers.all(|(a, b)| model.cfg.outline(a) == model.cfg.outline(b))
+    }
+    fn has_message(model: &RandomModel, state: &State) -> bool {
+        let wanted = in_flight(&target_of(model).network).first().copied();
+        wanted.is_none_or(|it| in_flight(&state.network).contains(&it))
+    }
 
     let mut model = model(seed);
     model.cfg.target = Some(target);
     model
+        .property(Sometimes, "Outlines", has_outlines)
         .property(Sometimes, "Servers", has_servers)
-        .property(Sometimes, "OneLink", |model, state| {
-            let wanted = in_flight(&target_of(model).network).first().copied();
-            has_servers(model, state)
-                && wanted.is_none_or(|it| in_flight(&state.network).contains(&it))
+        .property(Sometimes, "OneLink", |model, it| {
+            has_servers(model, it) && has_message(model, it)
+        })
+        .property(Sometimes, "OutlinesAndOneLink", |model, state| {
+            has_outlines(model, state) && has_message(model, state)
         })
         .property(Sometimes, "Everything", |model, state| {
             has_servers(model, state)
@@ -129,9 +139,14 @@ fn prop_a_witness_gets_a_run_exactly_if_a_state_shows_it() {
 
         for target in [states[0].clone(), mixed] {
             let model = with_witnesses(seed, target);
-            for (property, reads) in
-                [Reads::Servers, Reads::OneLink, Reads::Everything].into_iter().enumerate()
-            {
+            let parts = [
+                Reads::Outlines,
+                Reads::Servers,
+                Reads::OneLink,
+                Reads::OutlinesAndOneLink,
+                Reads::Everything,
+            ];
+            for (property, reads) in parts.into_iter().enumerate() {
                 let shows = |state: &State| (model.properties[property].condition)(&model, state);
                 let outcome = search(&model, seed, Question { property, reads, is_goal: true });
                 assert_eq!(outcome.run.is_some(), states.iter().any(shows), "seed {seed}");

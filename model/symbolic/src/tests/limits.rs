@@ -41,12 +41,15 @@ struct Below(u64);
 
 impl Guide<Counter> for Below {
     type Summary = ();
+    type Outline = ();
 
     fn allows(&self, servers: &[&u64]) -> bool {
         servers.iter().all(|it| **it < self.0)
     }
 
     fn summary(&self, _: &u64) {}
+
+    fn outline(&self, _: &u64) {}
 
     fn has_links_to_self(&self) -> bool {
         false

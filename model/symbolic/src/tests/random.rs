@@ -131,6 +131,7 @@ impl Actor for RandomActor {
 
 impl Guide<RandomActor> for Setup {
     type Summary = usize;
+    type Outline = usize;
 
     fn allows(&self, servers: &[&usize]) -> bool {
         servers.iter().all(|it| **it < self.actor.states)
@@ -139,6 +140,10 @@ impl Guide<RandomActor> for Setup {
 
     fn summary(&self, server: &usize) -> usize {
         server % 2
+    }
+
+    fn outline(&self, server: &usize) -> usize {
+        server / 2
     }
 
     fn has_links_to_self(&self) -> bool {

@@ -1,12 +1,15 @@
-//! Tells the symbolic search the bounds on servers, and the orders in which it is fastest.
+//! Tells the symbolic search the bounds on servers, what most conditions read, and its fastest orders.
 
 use std::iter::empty;
+use std::sync::Arc;
 
 use quorate_spec::role::Pace;
-use quorate_spec::{Instant, NodeId, RoleName};
+use quorate_spec::{Index, Instant, Log, NodeId, ReadView, RoleName, Term};
 use quorate_symbolic::Guide;
 
-use crate::{RaftActor, Scenario, Shared};
+use crate::past::Past;
+use crate::quorums::Quorums;
+use crate::{Group, RaftActor, Scenario, Server, Shared};
 
 pub(super) struct RaftGuide<'a>(pub(super) &'a Scenario);
 
@@ -22,8 +25,43 @@ pub(super) struct Summary {
     campaigns: bool,
 }
 
+/// A server without its vote, its timers, its pending writes, and all that it knows of its peers.
+/// Most conditions read no more, so the symbolic search judges each combination of outlines only once.
+#[derive(PartialEq, Eq, Hash)]
+pub struct Outline {
+    term: Term,
+    role: RoleName,
+    log: Log,
+    commit_index: Index,
+    view: ReadView,
+    now: Instant,
+    log_on_disk: Log,
+    quorums: Arc<Quorums>,
+    disk_quorums: Arc<Quorums>,
+    past: Past,
+}
+
+impl Outline {
+    /// The outline of this server.
+    pub fn of(server: &Server) -> Outline {
+        Outline {
+            term: server.node.current_term(),
+            role: server.node.role().name(),
+            log: server.node.log().clone(),
+            commit_index: server.node.commit_index(),
+            view: ReadView { leader: None, ..server.view },
+            now: server.now,
+            log_on_disk: server.disk.log.clone(),
+            quorums: server.quorums.clone(),
+            disk_quorums: server.disk_quorums.clone(),
+            past: Past { backers: Group::default(), ..server.past.clone() },
+        }
+    }
+}
+
 impl Guide<RaftActor> for RaftGuide<'_> {
     type Summary = Summary;
+    type Outline = Outline;
 
     fn allows(&self, servers: &[&Shared]) -> bool {
         self.0.contains(servers.iter().map(|server| &***server), empty(), 0)
@@ -41,6 +79,10 @@ impl Guide<RaftActor> for RaftGuide<'_> {
             asks_for_pre_votes: self.0.max_pre_candidates.is_some() && is_pre_candidate,
             campaigns: self.0.max_candidates.is_some() && server.node.campaign().is_some(),
         }
+    }
+
+    fn outline(&self, server: &Shared) -> Outline {
+        Outline::of(server)
     }
 
     /// A client may read at the server at which it has seen a commit.

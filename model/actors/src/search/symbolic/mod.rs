@@ -4,7 +4,6 @@ mod guide;
 mod reads;
 
 use std::ops::ControlFlow;
-use std::ptr::fn_addr_eq;
 
 use quorate_symbolic::{Progress, Question, Reads};
 use stateright::Property;
@@ -12,10 +11,12 @@ use stateright::Property;
 use super::outcome::{Findings, Outcome, Run, Verdict};
 use super::shorten::shorten;
 use super::{Search, Searcher, Stage, decides, is_safety};
-use crate::{Action, PROPERTIES, RaftModel, Setup, State, is_within_bounds};
+use crate::origin::has_usual_boundary;
+use crate::{Action, PROPERTIES, RaftModel};
+pub use guide::Outline;
 use guide::RaftGuide;
 use reads::reads;
-pub use reads::slow_conditions;
+pub use reads::{OUTLINE_AND_LINK_READERS, OUTLINE_READERS, slow_conditions};
 
 impl Searcher<'_> {
     /// Visits every state, unless a goal or an interruption ends the search.
@@ -88,9 +89,11 @@ fn matters(model: &RaftModel, property: &Property<RaftModel>) -> bool {
     let is_stake = stakes.any(|(name, _)| *name == property.name);
 
     let is_needed = match reads(property) {
-        Reads::Servers => is_stake,
+        Reads::Outlines | Reads::Servers => is_stake,
         // These stakes are about snapshots and slow disks.
-        Reads::OneLink => is_stake && (model.cfg.has_snapshots || model.cfg.has_slow_disks),
+        Reads::OutlinesAndOneLink | Reads::OneLink => {
+            is_stake && (model.cfg.has_snapshots || model.cfg.has_slow_disks)
+        }
         Reads::Everything => true,
     };
     is_needed || is_safety(property) || model.cfg.witnesses.contains(&property.name)
@@ -99,7 +102,7 @@ fn matters(model: &RaftModel, property: &Property<RaftModel>) -> bool {
 fn assert_can_search(model: &RaftModel, search: &Search) {
     let name = model.cfg.name;
     assert!(
-        fn_addr_eq(model.within_boundary, is_within_bounds as fn(&Setup, &State) -> bool),
+        has_usual_boundary(model),
         "The symbolic search of `{name}` cannot obey a boundary of your own. Narrow the fields of the \
          scenario instead."
     );

@@ -9,8 +9,8 @@ use crate::names::is_same;
 use crate::vetted::is_vetted;
 use crate::{RaftModel, properties_and_witnesses};
 
-/// The conditions that read no message.
-const SERVERS: &[&str] = &[
+/// The conditions that read no message, and of each server only its [`Outline`](super::Outline).
+pub const OUTLINE_READERS: &[&str] = &[
     // `properties.rs`
     "ElectionSafety",
     "QuorumIntersection",
@@ -36,37 +36,41 @@ const SERVERS: &[&str] = &[
     "LeaderDeposed",
     "ThirdTermLed",
     "CommandCommitted",
-    "RestartedVoter",
     "LedAfterBlackout",
     "LeaseWhileJoint",
     "ElectedWhileJoint",
     "ChangeCompleted",
-    "VoteAwaitsDisk",
     "LeaderLostEntry",
+    "ChangeAwaitsVoter",
+    "LeaderLostChange",
+];
+
+/// The other witnesses that read no message.
+const SERVERS: &[&str] = &[
+    "RestartedVoter",
+    "VoteAwaitsDisk",
     "TiedVote",
     "HandoverGivenUp",
-    "ChangeAwaitsVoter",
     "OldEntryOnQuorum",
-    "LeaderLostChange",
     "OnlyVoterWaits",
     "ChangeReloaded",
     "SecondReadRound",
     "ReadAfterLease",
 ];
 
-/// The witnesses that look for one message.
-const ONE_LINK: &[&str] = &[
+/// The witnesses that look for one message, and read of each server only its outline.
+pub const OUTLINE_AND_LINK_READERS: &[&str] = &[
     "SnapshotOvertaken",
     "RefusalAheadOfDisk",
     "ReadConfirmed",
     "LateVote",
-    "RepeatedVote",
     "LostVoterAsked",
-    "HandoverMeetsVote",
     "NewcomerVotes",
-    "SnapshotMeetsVote",
     "SnapshotHasChange",
 ];
+
+/// The other witnesses that look for one message.
+const ONE_LINK: &[&str] = &["RepeatedVote", "HandoverMeetsVote", "SnapshotMeetsVote"];
 
 /// The conditions that you have added to `properties.rs`, if they read no message.
 const YOUR_OWN: &[&str] = &[];
@@ -84,8 +88,12 @@ pub(super) fn reads(property: &Property<RaftModel>) -> Reads {
 
     if !is_of_this_crate(property) {
         Reads::Everything
+    } else if is_in(OUTLINE_READERS) {
+        Reads::Outlines
     } else if is_in(SERVERS) || YOUR_OWN.contains(&property.name) {
         Reads::Servers
+    } else if is_in(OUTLINE_AND_LINK_READERS) {
+        Reads::OutlinesAndOneLink
     } else if is_in(ONE_LINK) {
         Reads::OneLink
     } else {
