@@ -107,7 +107,10 @@ fn the_front_page_has_the_ranges_of_the_bounds() {
         ranges.extend(SCENARIOS.iter().map(bound).min());
         ranges.extend(SCENARIOS.iter().map(bound).max());
     }
-    assert_eq!(figures_beside(include_str!("../../../README.md"), "#the-scenarios"), ranges);
+
+    let mut lines = include_str!("../../../README.md").lines();
+    let row = lines.find(|line| line.contains("#the-scenarios")).expect("the table has that row");
+    assert_eq!(figures_beside(row, "#the-scenarios"), ranges);
 }
 
 #[test]
