@@ -110,7 +110,7 @@ miri:
 
 # Most benchmarks of docs/reference/measurements.md, and those of the log and the transport, one after the other
 [group('benchmarks')]
-measure: (bench "--seconds" "1") (bench "--scrub") failover catch-up far (scale "100000" "1000000") compare peers
+measure: (bench "--seconds" "1") (bench "--scrub") failover catch-up far commands compare peers
     cargo bench -p quorate-spec --bench round
     cargo run --release -p quorate-bench --bin append
     cargo run --release -p quorate-bench --bin transport
@@ -140,15 +140,10 @@ restart *ARGUMENTS:
 far *ARGUMENTS:
     cargo run --release -p quorate-bench --bin far -- {{ARGUMENTS}}
 
-# Measure the key-value server's time and memory, from 100,000 to 1,000,000 keys
+# Each command of the key-value server beside Valkey 9, on a small and a large input (three minutes; names choose rows)
 [group('benchmarks')]
-scale *ARGUMENTS:
-    cargo bench -p quorate-server --bench scale --locked -- {{ARGUMENTS}}
-
-# Whether APPEND and SETRANGE cost more in a long string, beside Valkey
-[group('benchmarks')]
-edits *ARGUMENTS:
-    cargo bench -p quorate-server --bench edits --locked -- {{ARGUMENTS}}
+commands *ARGUMENTS:
+    cargo bench -p quorate-server --bench commands --locked -- {{ARGUMENTS}}
 
 # How long other clients wait during each command, with 1,000,000 keys and fields
 [group('benchmarks')]

@@ -11,6 +11,8 @@ mod client;
 #[allow(dead_code, reason = "the tests use the rest")]
 mod cluster;
 mod one_node;
+#[allow(dead_code, reason = "`just commands` uses the rest")]
+mod processes;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,6 +29,7 @@ use tokio::task::JoinSet;
 
 use self::client::Client;
 use self::cluster::{Cluster, Process, QUORATE, eventually, free_port, is_installed};
+use self::processes::processor_time;
 
 const KEYS: u64 = 10_000;
 const VALUE: [u8; 256] = [b'x'; 256];
@@ -285,7 +288,9 @@ async fn turn(
     for _ in 0..options.clients {
         links.push(BenchLink::open(contender).await?);
     }
-    let (began, before, mut clients) = (Instant::now(), ticks(contender), JoinSet::new());
+    let began = Instant::now();
+    let before = processor_time(&contender.processes);
+    let mut clients = JoinSet::new();
     let end = began + options.seconds;
     for (mut key, mut link) in (0..).step_by(157).zip(links) {
         clients.spawn(async move {
@@ -300,19 +305,12 @@ async fn turn(
         });
     }
     let mut times = clients.join_all().await.into_iter().collect::<io::Result<Vec<_>>>()?.concat();
-    let (count, elapsed, spent) = (times.len() as f64, began.elapsed(), ticks(contender) - before);
+    let count = times.len() as f64;
+    let elapsed = began.elapsed();
+    let spent = processor_time(&contender.processes).saturating_sub(before);
     times.sort_unstable();
     let [p50, p99] = [50, 99].map(|percent| times[times.len() * percent / 100].as_secs_f64() * 1e3);
-    Ok([count / elapsed.as_secs_f64(), p50, p99, spent * 10_000.0 / count])
-}
-
-/// The user and system time of the servers, in ticks of 10 ms.
-fn ticks(contender: &Contender) -> f64 {
-    let of = |process: &u32| -> f64 {
-        let text = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-        text.split(' ').skip(13).take(2).filter_map(|number| number.parse::<f64>().ok()).sum()
-    };
-    contender.processes.iter().map(of).sum()
+    Ok([count / elapsed.as_secs_f64(), p50, p99, spent.as_secs_f64() * 1e6 / count])
 }
 
 /// A connection that speaks the Redis protocol, or etcd's gRPC over HTTP/2.

@@ -1,7 +1,7 @@
 //! Measures the longest wait of other clients during each command: `just waits [--json] [--size N] [COMMAND...]`.
 //!
 //! One node has so many keys `key:N`, and the hash `hash` with so many fields. Two other clients read and
-//! write a key of their own without a pause. The run fails if the server has a command without a case here.
+//! write a key of their own without a pause. A test demands a case in `waits.txt` for each command.
 
 #[path = "../tests/server/client.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -9,6 +9,7 @@ mod client;
 #[path = "../tests/server/cluster.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod cluster;
+mod filling;
 
 use std::process::ExitCode;
 use std::sync::mpsc::{Receiver, channel};
@@ -21,11 +22,10 @@ use serde_json::{Value, json};
 
 use self::client::{Client, request};
 use self::cluster::Cluster;
+use self::filling::fill;
 
 /// A case on each line: commands with `; ` between them. Those before ` | ` prepare it, and are not measured.
 const CASES: &str = include_str!("waits.txt");
-/// The keys or fields of one request that loads the data.
-const CHUNK: u64 = 1_000;
 /// How long the measurement goes on after a reply, and after a reply that has removed much data.
 const AFTER: Duration = Duration::from_millis(20);
 const AFTER_REMOVAL: Duration = Duration::from_secs(1);
@@ -79,13 +79,7 @@ fn main() -> ExitCode {
             "{table}\nIn ms: the time of the case itself, and the longest wait of each other client."
         );
     }
-    let listed = Client::new(port).call("COMMAND LIST").replace('|', " ");
-    let names = listed.lines().filter(|line| !line.starts_with(['*', '$']));
-    let missing: Vec<_> = names.filter(|name| !CASES.lines().any(|it| has(it, name))).collect();
-    if !missing.is_empty() {
-        eprintln!("error: server/benches/waits.txt has no case for {}", missing.join(", "));
-    }
-    ExitCode::from(u8::from(!missing.is_empty()))
+    ExitCode::SUCCESS
 }
 
 /// What prepares a case, and what is measured.
@@ -158,15 +152,5 @@ fn load(client: &mut Client, size: u64) {
     if client.call("TYPE hash") != "+hash\r\n" {
         client.call("DEL hash");
         fill(client, &["HSET", "hash"], "field", size);
-    }
-}
-
-fn fill(client: &mut Client, command: &[&str], prefix: &str, size: u64) {
-    for first in (0..size).step_by(CHUNK as usize) {
-        let numbers = first..size.min(first + CHUNK);
-        let pairs = numbers.flat_map(|it| [format!("{prefix}:{it}"), it.to_string()]);
-        client.send(request(command.iter().map(|word| (*word).to_owned()).chain(pairs)));
-        let reply = client.reply();
-        assert!(!reply.starts_with('-'), "{reply}");
     }
 }

@@ -1,6 +1,5 @@
 //! The second table of `just compare`: one node beside one Valkey, under the load of `valkey-benchmark`.
 
-use std::fs::read_to_string;
 use std::io;
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,7 +9,8 @@ use serde_json::json;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, is_installed};
-use crate::{CompareOptions, Contender, in_turns, print_rows, rows_of, start_redis, ticks};
+use crate::processes::{family, processor_time, status};
+use crate::{CompareOptions, Contender, in_turns, print_rows, rows_of, start_redis};
 
 const CLIENTS: u64 = 50;
 const FIRST_WRITES: u64 = 1_500_000;
@@ -72,19 +72,10 @@ pub(crate) fn compare(redis: &str, options: &CompareOptions) -> io::Result<()> {
 
 /// The node, and its process for scripts.
 fn contender((name, cluster): (String, &Cluster)) -> Contender {
-    let (port, node) = (cluster.port(1), cluster.process_id(1));
+    let port = cluster.port(1);
     Client::new(port).eval_patiently("return 1", "0");
-    let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let all = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let children = all.filter(|process| status(*process, "PPid:") == Some(node.into()));
-    let processes = [node].into_iter().chain(children).collect();
+    let processes = family(cluster.process_id(1));
     Contender { name: format!("one {name}"), is_etcd: false, port, processes }
-}
-
-/// A number from the status of a process.
-fn status(process: u32, name: &str) -> Option<u64> {
-    let text = read_to_string(format!("/proc/{process}/status")).ok()?;
-    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 
 impl NodeWorkload<'_> {
@@ -119,12 +110,15 @@ impl NodeWorkload<'_> {
 
     /// The same figures as [`crate::turn`] returns.
     fn turn(&self, tool: &str, contender: &Contender, requests: u64) -> io::Result<[f64; 4]> {
-        let (port, pipeline, before) = (contender.port, self.pipeline, ticks(contender));
+        let port = contender.port;
+        let pipeline = self.pipeline;
+        let before = processor_time(&contender.processes);
         let load = format!(
             "-h 127.0.0.1 -p {port} -c {CLIENTS} -r 1000000 -n {requests} -P {pipeline} --csv"
         );
         let output = Command::new(tool).args(load.split(' ')).args(self.words).output()?;
-        let cpu = (ticks(contender) - before) * 10_000.0 / requests as f64;
+        let spent = processor_time(&contender.processes).saturating_sub(before);
+        let cpu = spent.as_secs_f64() * 1e6 / requests as f64;
         let text = String::from_utf8_lossy(&output.stdout);
         let cells = text.lines().last().unwrap_or_default().rsplit(',');
         let numbers: Vec<f64> = cells.map_while(|it| it.trim_matches('"').parse().ok()).collect();

@@ -50,12 +50,10 @@ pub(crate) struct ScriptCommand<'a> {
 pub(crate) fn find(words: &[&[u8]]) -> Result<&'static CommandSpec, ErrorReply> {
     let mut command = named(words[0]).ok_or_else(|| unknown(words))?;
 
-    let has_subcommands = matches!(
-        command.name,
-        "CLIENT" | "CONFIG" | "COMMAND" | "SCRIPT" | "SENTINEL" | "PUBSUB" | "SLOWLOG" | "LATENCY"
-    );
-    if has_subcommands && let Some(second) = words.get(1) {
-        command = subcommand(command.name, second)?;
+    if let Some(second) = words.get(1)
+        && command.subcommands().next().is_some()
+    {
+        command = subcommand(command, second)?;
     }
 
     let count = words.len().cast_signed();
@@ -63,25 +61,21 @@ pub(crate) fn find(words: &[&[u8]]) -> Result<&'static CommandSpec, ErrorReply> 
     if fits { Ok(command) } else { Err(wrong_arguments(command.name)) }
 }
 
-fn subcommand(parent: &str, word: &[u8]) -> Result<&'static CommandSpec, ErrorReply> {
-    if let Some((_, command)) = subcommands(parent).find(|(name, _)| is(name, word)) {
+fn subcommand(
+    parent: &'static CommandSpec,
+    word: &[u8],
+) -> Result<&'static CommandSpec, ErrorReply> {
+    let second_word = |command: &'static CommandSpec| &command.name[parent.name.len() + 1..];
+    if let Some(command) = parent.subcommands().find(|&it| is(second_word(it), word)) {
         return Ok(command);
     }
 
     if is("HELP", word) {
-        let all: Vec<&str> = subcommands(parent).map(|(name, _)| name).collect();
+        let all: Vec<&str> = parent.subcommands().map(second_word).collect();
         let all = all.join(", ");
         return Err(format!("ERR this server has no help, and these subcommands: {all}"));
     }
-    Err(format!("ERR unknown subcommand '{}'. Try {parent} HELP.", shown(word)))
-}
-
-/// The subcommands of a command, each after its second word.
-fn subcommands(parent: &str) -> impl Iterator<Item = (&'static str, &'static CommandSpec)> {
-    COMMANDS.iter().filter_map(move |command| {
-        let name = command.name.strip_prefix(parent)?.strip_prefix('|')?;
-        Some((name, command))
-    })
+    Err(format!("ERR unknown subcommand '{}'. Try {} HELP.", shown(word), parent.name))
 }
 
 /// The command with this first word.

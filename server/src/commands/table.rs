@@ -208,6 +208,13 @@ impl CommandSpec {
         (std::ptr::from_ref(self).addr() - COMMANDS.as_ptr().addr()) / size_of::<CommandSpec>()
     }
 
+    /// The subcommands of this command. They follow it in the table.
+    pub(crate) fn subcommands(&'static self) -> impl Iterator<Item = &'static CommandSpec> {
+        COMMANDS[self.position() + 1..].iter().take_while(move |it| {
+            it.name.strip_prefix(self.name).is_some_and(|rest| rest.starts_with('|'))
+        })
+    }
+
     /// The command as a person types it.
     pub(crate) fn usage(&self) -> String {
         format!("{} {}", self.name.replace('|', " "), self.syntax).trim_end().to_owned()
@@ -217,6 +224,41 @@ impl CommandSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_subcommand_follows_its_command() {
+        let found: Vec<_> = COMMANDS.iter().flat_map(|it| it.subcommands()).collect();
+        let all: Vec<_> = COMMANDS.iter().filter(|it| it.name.contains('|')).collect();
+        assert_eq!(found.len(), all.len());
+    }
+
+    /// The requests that a line of a benchmark's cases measures, or for which it states why it does not.
+    fn covered_requests(line: &str) -> &str {
+        if let Some(exception) = line.strip_prefix("not ") {
+            return exception.split_once(": ").expect("an exception states its reason").0;
+        }
+
+        let case = line.trim_start_matches("once ");
+        case.split('|').nth(1).unwrap_or(case)
+    }
+
+    #[test]
+    fn each_command_has_a_case_in_the_benchmarks() -> std::io::Result<()> {
+        for file in ["commands/cases.txt", "waits.txt"] {
+            let path = format!("{}/benches/{file}", env!("CARGO_MANIFEST_DIR"));
+            let cases = std::fs::read_to_string(path)?;
+            let lines = cases.lines().filter(|line| !line.starts_with('#'));
+            let requests = lines.flat_map(|line| covered_requests(line).split(';'));
+            let requests: Vec<_> = requests.map(|it| format!("{} ", it.trim())).collect();
+
+            for command in &COMMANDS {
+                let words = format!("{} ", command.name.replace('|', " "));
+                let has_case = requests.iter().any(|request| request.starts_with(&words));
+                assert!(has_case, "add a case for {words}to server/benches/{file}");
+            }
+        }
+        Ok(())
+    }
 
     /// `QUORATE_RECORD=1` writes the list again.
     #[test]

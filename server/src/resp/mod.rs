@@ -2,8 +2,6 @@
 
 pub(crate) mod request;
 
-use std::io::Write;
-
 use serde::{Deserialize, Serialize};
 
 /// The version of the protocol that a client has chosen with `HELLO`.
@@ -55,11 +53,11 @@ impl RespReplies {
     /// An error. By convention its first word is a code in capitals.
     pub(crate) fn error(&mut self, text: &str) {
         // An error is one line.
-        self.line('-', text.replace(['\r', '\n'], " "));
+        self.line('-', &text.replace(['\r', '\n'], " "));
     }
 
     pub(crate) fn integer(&mut self, number: i64) {
-        self.line(':', number);
+        self.number_line(':', number);
     }
 
     pub(crate) fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
@@ -69,7 +67,7 @@ impl RespReplies {
 
     /// A string of so many bytes, which `append` adds.
     pub(crate) fn bulk_with(&mut self, length: usize, append: impl FnOnce(&mut Vec<u8>)) {
-        self.line('$', length);
+        self.number_line('$', length);
         self.bytes.reserve(length + 2);
         append(&mut self.bytes);
         self.bytes.extend_from_slice(b"\r\n");
@@ -97,7 +95,7 @@ impl RespReplies {
     /// The reply of a transaction that has not run.
     pub(crate) fn null_array(&mut self) {
         match self.protocol {
-            RespVersion::Resp2 => self.line('*', -1),
+            RespVersion::Resp2 => self.number_line('*', -1),
             RespVersion::Resp3 => self.null(),
         }
     }
@@ -114,24 +112,32 @@ impl RespReplies {
 
     /// Begins a list of so many replies.
     pub(crate) fn array(&mut self, length: usize) {
-        self.line('*', length);
+        self.number_line('*', length);
     }
 
     /// Begins a message or a confirmation for a subscriber, of so many parts.
     pub(crate) fn push(&mut self, length: usize) {
-        self.line(if self.protocol == RespVersion::Resp3 { '>' } else { '*' }, length);
+        self.number_line(if self.protocol == RespVersion::Resp3 { '>' } else { '*' }, length);
     }
 
     /// Begins a map of so many pairs of replies.
     pub(crate) fn map(&mut self, length: usize) {
         match self.protocol {
-            RespVersion::Resp2 => self.line('*', 2 * length),
-            RespVersion::Resp3 => self.line('%', length),
+            RespVersion::Resp2 => self.number_line('*', 2 * length),
+            RespVersion::Resp3 => self.number_line('%', length),
         }
     }
 
-    pub(crate) fn line(&mut self, kind: char, content: impl std::fmt::Display) {
-        write!(self.bytes, "{kind}{content}\r\n").expect("memory takes all bytes");
+    /// A line that begins with the ASCII character `kind`.
+    pub(crate) fn line(&mut self, kind: char, content: &str) {
+        self.bytes.reserve(content.len() + 3);
+        self.bytes.push(kind as u8);
+        self.bytes.extend_from_slice(content.as_bytes());
+        self.bytes.extend_from_slice(b"\r\n");
+    }
+
+    pub(crate) fn number_line(&mut self, kind: char, number: impl itoa::Integer) {
+        self.line(kind, itoa::Buffer::new().format(number));
     }
 }
 

@@ -118,7 +118,7 @@ impl ReplyWriter {
             Value::Integer(number) => self.replies.integer(*number),
             Value::Number(number) => self.replies.integer(*number as i64),
             Value::Boolean(it) if script_has_resp3 && client_has_resp3 => {
-                self.replies.line('#', if *it { 't' } else { 'f' });
+                self.replies.line('#', if *it { "t" } else { "f" });
             }
             Value::Boolean(it) if *it || script_has_resp3 => self.replies.integer((*it).into()),
             Value::Table(table) => self.write_table(table, depth + 1)?,
@@ -137,7 +137,7 @@ impl ReplyWriter {
             self.replies.simple(&text.to_string_lossy().replace(['\r', '\n'], " "));
         } else if let Some(number) = number(&table.raw_get("double")?) {
             if is_resp3 {
-                self.replies.line(',', reply_text(number))
+                self.replies.line(',', &reply_text(number))
             } else {
                 self.replies.bulk(reply_text(number))
             }
@@ -148,7 +148,7 @@ impl ReplyWriter {
                 self.write(&value, depth)
             })?;
         } else if let Value::Table(set) = table.raw_get("set")? {
-            self.replies.line(if is_resp3 { '~' } else { '*' }, size(&set));
+            self.replies.number_line(if is_resp3 { '~' } else { '*' }, size(&set));
             set.for_each(|member: Value, _: Value| self.write(&member, depth))?;
         } else {
             // A list ends at its first nil.

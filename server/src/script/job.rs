@@ -117,7 +117,7 @@ impl ScriptJob {
             return (replies.bytes, 0);
         }
 
-        let start = log.checkpoint();
+        let mut start = self.transaction.as_ref().map(|_| log.checkpoint());
         let mut runner = JobRunner {
             log,
             engine,
@@ -153,11 +153,11 @@ impl ScriptJob {
             let is_failed = reply.is_err();
             match reply {
                 Ok(reply) => replies.bytes.extend(reply),
-                Err(error) if self.transaction.is_some() => {
-                    runner.log.roll_back(start);
-                    return (RespReplies::of_abort(&error), 0);
-                }
                 Err(error) => {
+                    if let Some(start) = start.take() {
+                        runner.log.roll_back(start);
+                        return (RespReplies::of_abort(&error), 0);
+                    }
                     runner.log.roll_back(before);
                     replies.error(&error);
                 }

@@ -39,6 +39,10 @@ impl Interpreter {
         Ok(Interpreter { lua, environment, run, compiled: HashMap::new() })
     }
 
+    pub(super) fn has_compiled(&self, digest: &str) -> bool {
+        self.compiled.contains_key(digest)
+    }
+
     fn compile(&mut self, script: &ScriptInput<'_>) -> mlua::Result<Function> {
         if let Some(known) = self.compiled.get(script.digest) {
             return Ok(known.clone());
@@ -150,7 +154,7 @@ fn digest(lua: &Lua, text: Value) -> mlua::Result<String> {
 
 /// `KEYS` or `ARGV`.
 fn list(lua: &Lua, texts: &[Text<'_>]) -> mlua::Result<Table> {
-    let table = lua.create_table()?;
+    let table = lua.create_table_with_capacity(texts.len(), 0)?;
     for text in texts {
         table.raw_push(lua.create_string(text)?)?;
     }

@@ -24,6 +24,8 @@ pub(crate) mod planner;
 mod tests;
 mod timer;
 #[cfg(test)]
+mod undo_tests;
+#[cfg(test)]
 mod unpack_tests;
 pub(crate) mod worker;
 

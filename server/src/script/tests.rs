@@ -202,7 +202,7 @@ fn the_work_of_a_transaction_has_a_limit_at_every_node() {
 
 /// `k` stands for a random key.
 #[rustfmt::skip]
-const COMMANDS: [&str; 26] = [
+pub(super) const COMMANDS: [&str; 26] = [
     "SET k 1", "SET k 2 PX 40", "SET k 3 PXAT 1500", "INCR k", "APPEND k 7", "SETRANGE k 700 x", "INCRBYFLOAT k 0.1",
     "GETEX k PX 9", "GETDEL k", "MSETNX k 1 k 2", "HSET k k 1 k 2", "HDEL k k", "HINCRBY k k 1", "HGETALL k",
     "HRANDFIELD k -2", "RENAME k k", "COPY k k DB 1 REPLACE", "MOVE k 2", "PEXPIRE k 20", "DEL k", "SELECT 1",

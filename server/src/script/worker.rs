@@ -40,6 +40,8 @@ const ENDS_EARLY: &str = "their process keeps ending before it has its seccomp f
 enum WorkerTask<'a> {
     Run(#[serde(borrow)] ScriptInput<'a>),
     Forecast(#[serde(borrow)] ForecastRequest<'a>),
+    /// Like `Run`, but the source is left out, because it may be long. The worker has mostly compiled it before.
+    RunCompiled(#[serde(borrow)] ScriptInput<'a>),
 }
 
 /// What a worker sends. The node answers a call with the bytes of the reply.
@@ -48,6 +50,8 @@ enum WorkerMessage<'a> {
     Call(RespVersion, #[serde(borrow)] Vec<Text<'a>>),
     End(#[serde(borrow)] Result<Text<'a>, &'a str>),
     Forecasts(Vec<Option<ScriptForecast>>),
+    /// The worker has not compiled the script, and is idle again.
+    LacksSource,
 }
 
 /// Runs scripts in a worker, which it starts when it needs one.
@@ -161,7 +165,9 @@ impl ScriptEngine for ScriptWorker {
     }
 
     fn run(&mut self, script: &ScriptInput<'_>, call: CallHandler<'_>) -> ScriptEnd {
-        let mut worker = self.begin(&WorkerTask::Run(script.clone())).map_err(|error| {
+        let task =
+            WorkerTask::RunCompiled(ScriptInput { source: Bytes::new(&[]), ..script.clone() });
+        let mut worker = self.begin(&task).map_err(|error| {
             if error.kind() == io::ErrorKind::Unsupported {
                 return format!("ERR {error}");
             }
@@ -181,7 +187,7 @@ impl ScriptEngine for ScriptWorker {
         };
 
         // Only a worker whose script has come to its end is kept. Dropping any other kills it.
-        match worker.converse(call) {
+        match worker.converse(script, call) {
             Ok(Ok(end)) => {
                 self.idle = Some(worker);
                 end
@@ -237,11 +243,18 @@ impl WorkerProcess {
     }
 
     /// Answers the calls of a script until it ends, or until `call` stops it.
-    fn converse(&mut self, call: CallHandler<'_>) -> io::Result<Result<ScriptEnd, String>> {
+    fn converse(
+        &mut self,
+        script: &ScriptInput<'_>,
+        call: CallHandler<'_>,
+    ) -> io::Result<Result<ScriptEnd, String>> {
         loop {
             match postcard::from_bytes(&receive(&mut self.link)?).map_err(io::Error::other)? {
                 WorkerMessage::End(end) => {
                     return Ok(Ok(end.map(|it| it.to_vec()).map_err(str::to_owned)));
+                }
+                WorkerMessage::LacksSource => {
+                    send(&mut self.link, &WorkerTask::Run(script.clone()))?;
                 }
                 WorkerMessage::Forecasts(_) => return Err(io::ErrorKind::InvalidData.into()),
                 WorkerMessage::Call(_, words) if words.is_empty() => {
@@ -261,7 +274,7 @@ impl WorkerProcess {
     fn forecasts(&mut self) -> io::Result<Vec<Option<ScriptForecast>>> {
         match postcard::from_bytes(&receive(&mut self.link)?).map_err(io::Error::other)? {
             WorkerMessage::Forecasts(forecasts) => Ok(forecasts),
-            WorkerMessage::Call(..) | WorkerMessage::End(_) => {
+            WorkerMessage::Call(..) | WorkerMessage::End(_) | WorkerMessage::LacksSource => {
                 Err(io::ErrorKind::InvalidData.into())
             }
         }
@@ -309,7 +322,10 @@ fn perform(
     link: &mut BufReader<UnixStream>,
 ) -> io::Result<()> {
     match task {
-        WorkerTask::Run(script) => {
+        WorkerTask::RunCompiled(script) if !interpreter.has_compiled(script.digest) => {
+            send(link, &WorkerMessage::LacksSource)
+        }
+        WorkerTask::Run(script) | WorkerTask::RunCompiled(script) => {
             let call: CallHandler<'_> = &mut |protocol, words| call_node(link, protocol, words);
             let end = timed(PROCESSOR_TIME, || interpreter.run(&script, call));
             let end = end.as_deref().map(Bytes::new).map_err(String::as_str);

@@ -20,7 +20,10 @@ pub(super) fn describe(
             replies.array(COMMANDS.len());
             COMMANDS.iter().for_each(|command| replies.bulk(command.name.to_lowercase()));
         }
-        "COMMAND|HELP" => lines(subcommands("COMMAND").map(CommandSpec::usage), replies),
+        "COMMAND|HELP" => {
+            let all = commands::named(b"COMMAND").into_iter().flat_map(CommandSpec::subcommands);
+            lines(all.map(CommandSpec::usage), replies);
+        }
         "COMMAND|DOCS" => docs(words, replies)?,
         "COMMAND|GETKEYS" => {
             let (keys, _) = keys_of(words)?;
@@ -77,7 +80,7 @@ fn docs(names: &[&[u8]], replies: &mut RespReplies) -> Result<(), ErrorReply> {
 }
 
 /// The ten facts that Redis 7 has about a command.
-fn info(command: Option<&CommandSpec>, replies: &mut RespReplies) {
+fn info(command: Option<&'static CommandSpec>, replies: &mut RespReplies) {
     let Some(command) = command else { return replies.null() };
     replies.array(10);
     replies.bulk(command.name.to_lowercase());
@@ -97,14 +100,8 @@ fn info(command: Option<&CommandSpec>, replies: &mut RespReplies) {
     replies.array(0);
     replies.array(0);
 
-    replies.array(subcommands(command.name).count());
-    subcommands(command.name).for_each(|inner| info(Some(inner), replies));
-}
-
-fn subcommands(name: &str) -> impl Iterator<Item = &'static CommandSpec> {
-    COMMANDS
-        .iter()
-        .filter(move |it| it.name.split_once('|').is_some_and(|(first, _)| first == name))
+    replies.array(command.subcommands().count());
+    command.subcommands().for_each(|inner| info(Some(inner), replies));
 }
 
 /// Redis's name of the command's group.

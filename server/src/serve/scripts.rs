@@ -16,6 +16,7 @@ use crate::resp::RespReplies;
 use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
 use crate::script::planner::ForecastPlanner;
 use crate::script::worker::ScriptWorker;
+use crate::store::Data;
 use crate::store::effects::{CONFLICT, DEFERRED, places_of};
 use crate::store::entry::{ClientBatch, CommandBatch, encode};
 use crate::store::operation::StoreOperation;
@@ -296,12 +297,10 @@ impl Proposals {
             self.log_group(&batches, Vec::new(), holder, &caller).await
         };
 
-        let places: Vec<_> = all.iter().map(|batch| places_of(batch.located())).collect();
         drop(all);
 
         let mut again = Vec::new();
-        for (at, ((mut job, attempt), places)) in attempts.into_iter().zip(places).enumerate() {
-            job.places = places;
+        for (at, (job, attempt)) in attempts.into_iter().enumerate() {
             let verdict = verdicts.as_ref().map(|all| &all[at][..]);
             again.extend(self.judge(job, attempt, verdict));
         }
@@ -320,11 +319,11 @@ impl Proposals {
         caller: &Caller,
     ) -> Result<Vec<Vec<u8>>, Unanswered> {
         let reads: Vec<_> = batches.iter().flat_map(ClientBatch::operations).cloned().collect();
-        let data = self.current(&reads, caller).await?;
+        let mut data = Data::clone(&*self.current(&reads, caller).await?);
 
         let verdict = |script: ScriptBatch<'_>| {
-            let replayed = data.after_script(script, self.level(), u64::MAX, &mut None);
-            replayed.map_or_else(RespReplies::of_error, |_| b"+".into())
+            let replayed = data.repeat_script(script, self.level(), u64::MAX, &mut None);
+            replayed.map_or_else(RespReplies::of_error, |()| b"+".into())
         };
         let verdicts = batches.iter().filter_map(ClientBatch::script).map(verdict);
         Ok(tokio::task::block_in_place(|| verdicts.collect()))
@@ -337,8 +336,15 @@ impl Proposals {
         attempt: JobAttempt,
         verdict: Result<&[u8], &Unanswered>,
     ) -> Option<QueuedJob> {
+        if let Ok([b'+', ..]) = verdict {
+            job.finish(attempt);
+            return None;
+        }
+
+        let batch = attempt.batch.as_deref().expect("only a job with calls gets a verdict");
+        job.places = aside(batch.len(), || places_of(calls_of(batch).located()));
+
         match verdict {
-            Ok([b'+', ..]) => job.finish(attempt),
             Ok([]) => drop(job.answer.send(Err(Unanswered::ReplyLost))),
             Ok(verdict) if has_code(verdict, EXPIRED) && job.may_meet_ended_keys_again() => {
                 self.counters.script_retries.fetch_add(1, SeqCst);

@@ -148,15 +148,14 @@ impl Data {
         limit: u64,
         undelayed: &mut Option<Data>,
     ) -> Vec<u8> {
-        let after = if level >= 3 {
-            self.after_script(script, level, limit, undelayed)
+        let verdict = if level >= 3 {
+            self.repeat_script(script, level, limit, undelayed)
         } else {
-            self.after_calls(script.time, script.calls, limit)
+            self.after_calls(script.time, script.calls, limit).map(|after| *self = after)
         };
 
-        match after {
-            Ok(after) => {
-                *self = after;
+        match verdict {
+            Ok(()) => {
                 self.notify_expired_in(script);
                 b"+OK\r\n".into()
             }
@@ -194,7 +193,7 @@ impl Data {
         let mut before_transaction = None;
         let mut operations = &batch.operations[..];
         if batch.is_transaction {
-            before_transaction = Some(self.clone());
+            before_transaction = Some(self.undo_point(batch.located()));
             operations = self.begin_transaction(operations, &mut run).unwrap_or_default();
         }
 
@@ -207,7 +206,7 @@ impl Data {
             if let Some(refusal) = refusal
                 && let Some(before) = before_transaction.take()
             {
-                *self = before;
+                self.undo(before);
                 return BatchReplies::whole(refusal);
             }
 

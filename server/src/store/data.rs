@@ -11,6 +11,7 @@ use super::outbox::Outbox;
 use super::record::KeyRecord;
 use super::restore::StagedRestore;
 use super::script_cache::ScriptCache;
+use super::trie::RecordSet;
 
 /// The number of databases, as in Redis.
 pub(crate) const DATABASES: usize = 16;
@@ -88,6 +89,11 @@ impl Data {
         let keys = &mut self.databases[usize::from(database) % DATABASES];
         keys.generation = self.generation;
         keys
+    }
+
+    /// The records of a database, without any bookkeeping.
+    pub(super) fn items_mut(&mut self, database: u8) -> &mut RecordSet {
+        &mut self.databases[usize::from(database) % DATABASES].items
     }
 
     /// A time of day on the cluster's clock.

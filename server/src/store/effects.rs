@@ -42,6 +42,12 @@ pub(crate) struct ScriptCall<'a> {
     pub(crate) seen: [u8; 16],
 }
 
+impl<'a> ScriptCall<'a> {
+    pub(super) fn located(&self) -> (u8, &StoreOperation<'a>) {
+        (self.database, &self.operation)
+    }
+}
+
 /// Keys that only entries of the holder may change. It is part of the format of snapshots.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 pub(super) struct KeyReservation {

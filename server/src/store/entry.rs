@@ -113,20 +113,25 @@ impl<'a> ClientBatch<'a> {
     /// The operations with their databases.
     pub(crate) fn located(&self) -> impl Iterator<Item = (u8, &StoreOperation<'a>)> {
         // One of the two lists is empty. Their chain has the same type for every kind of batch.
-        let (first_database, commands, calls) = match self {
-            ClientBatch::Commands(batch) => (batch.database, &batch.operations[..], &[][..]),
-            ClientBatch::Calls(_, calls) | ClientBatch::LateCalls(_, calls) => {
-                (0, &[][..], &calls[..])
-            }
+        let (commands, calls) = match self {
+            ClientBatch::Commands(batch) => (Some(batch), &[][..]),
+            ClientBatch::Calls(_, calls) | ClientBatch::LateCalls(_, calls) => (None, &calls[..]),
         };
 
-        let commands = commands.iter().scan(first_database, |database, operation| {
+        let commands = commands.into_iter().flat_map(CommandBatch::located);
+        commands.chain(calls.iter().map(ScriptCall::located))
+    }
+}
+
+impl<'a> CommandBatch<'a> {
+    /// The operations with their databases.
+    pub(super) fn located(&self) -> impl Iterator<Item = (u8, &StoreOperation<'a>)> {
+        self.operations.iter().scan(self.database, |database, operation| {
             if let StoreOperation::Select(chosen) = operation {
                 *database = *chosen;
             }
             Some((*database, operation))
-        });
-        commands.chain(calls.iter().map(|call| (call.database, &call.operation)))
+        })
     }
 }
 

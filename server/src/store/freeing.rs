@@ -64,7 +64,10 @@ mod tests {
             let keys = data.keys_mut(0);
             (0..count).for_each(|key| keys.put(KeyRecord::new(&key.to_le_bytes(), b"", None)));
             keys.clear(level);
-            assert_eq!((keys.len(), keys.bytes(), !keys.removed.is_empty()), (0, 0, is_visited));
+            assert_eq!(
+                (keys.len(), keys.bytes(), !keys.removed.used_slots().is_empty()),
+                (0, 0, is_visited)
+            );
             assert!(keys.has_changed(&[0; 4], 0, false), "the key came and went");
         }
     }

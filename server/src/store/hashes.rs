@@ -85,9 +85,11 @@ impl Fields {
     }
 
     pub(super) fn in_order(&self) -> Vec<&KeyRecord> {
-        let mut fields: Vec<&KeyRecord> = self.records.iter().collect();
-        fields.sort_unstable_by_key(|field| field.version());
-        fields
+        // The sort compares copies of the positions, because the fields are scattered in memory.
+        let mut fields = Vec::with_capacity(self.records.len());
+        fields.extend(self.records.iter().map(|field| (field.version(), field)));
+        fields.sort_unstable_by_key(|(position, _)| *position);
+        fields.into_iter().map(|(_, field)| field).collect()
     }
 
     /// Returns whether the field is new. A new one gets this position.
@@ -328,7 +330,7 @@ impl Keys {
 
 /// The names or the values of the fields, or both in turns.
 fn parts<'a>(fields: &[&'a KeyRecord], names: bool, values: bool) -> Vec<Option<&'a [u8]>> {
-    let mut parts = Vec::new();
+    let mut parts = Vec::with_capacity(fields.len() * (usize::from(names) + usize::from(values)));
     for field in fields {
         if names {
             parts.push(Some(field.key()));

@@ -1,10 +1,13 @@
 //! Decides whether entries may change the published data in place. That saves copying a path of the trie for
 //! each key, but new readers wait meanwhile. So the work must be small, whatever the data holds.
 
+use std::ops::Range;
+
 use super::data::Data;
 use super::entry::{ClientBatch, ClusterMillis, StoreEntry};
-use super::hashes::HashWrite;
-use super::operation::{StoreOperation, Text};
+use super::hashes::{HashRead, HashWrite};
+use super::operation::{StoreOperation as Op, Text};
+use super::strings::StringWrite;
 
 /// The most bytes of all entries together.
 pub(super) const MOST_BYTES: usize = 64 << 10;
@@ -24,36 +27,34 @@ impl Data {
         let mut touched = 0;
         entries.iter().all(|entry| {
             let StoreEntry::Group(group, stamp) = entry else { return false };
-            self.has_small_expiry(stamp.time)
-                && group.batches.iter().all(|batch| self.is_small_batch(batch, &mut touched))
+            // The calls of a script may be repeated as of its start.
+            let starts = group.batches.iter().filter_map(|batch| Some(batch.script()?.time));
+            let since = starts.fold(self.time(), ClusterMillis::min);
+
+            let mut operations = group.batches.iter().flat_map(ClientBatch::located);
+            self.has_small_expiry(since..stamp.time.max(self.time()))
+                && operations.all(|(database, it)| self.is_small(database, it, &mut touched))
         })
     }
 
-    /// Whether only a few keys with short names expire before this moment.
-    fn has_small_expiry(&self, until: ClusterMillis) -> bool {
-        let mut expiring = self.databases.iter().flat_map(|keys| keys.expiring_before(until));
+    /// Whether only a few keys with short names expire in this span.
+    fn has_small_expiry(&self, span: Range<ClusterMillis>) -> bool {
+        let mut expiring = self.databases.iter().flat_map(|keys| keys.ending_in(span.clone()));
         let are_short = expiring.by_ref().take(MOST_KEYS).all(|name| name.len() <= LONGEST_CONTENT);
         are_short && expiring.next().is_none()
     }
 
-    /// `touched` counts the keys and fields of all batches so far.
-    fn is_small_batch(&self, batch: &ClientBatch<'_>, touched: &mut usize) -> bool {
-        let ClientBatch::Commands(batch) = batch else { return false };
-        if batch.is_transaction {
-            return false;
-        }
+    /// `touched` counts the keys and fields of all operations so far.
+    fn is_small(&self, database: u8, operation: &Op<'_>, touched: &mut usize) -> bool {
+        let Some(count) = simple_count(operation) else { return false };
+        *touched += count;
 
-        batch.operations.iter().all(|operation| {
-            let Some((names, count)) = simple_keys(operation) else { return false };
-            *touched += count;
-
-            let writes_hash = matches!(operation, StoreOperation::WriteHash { .. });
-            let is_small = |key: &Text<'_>| {
-                self.is_small_key(batch.database, key)
-                    || (writes_hash && self.has_small_fields(batch.database, key))
-            };
-            *touched <= MOST_KEYS && names.iter().all(is_small)
-        })
+        let touches_fields = matches!(operation, Op::WriteHash { .. } | Op::ReadHash { .. });
+        let is_small = |key: Text<'_>| {
+            self.is_small_key(database, key)
+                || (touches_fields && self.has_small_fields(database, key))
+        };
+        *touched <= MOST_KEYS && operation.keys().is_some_and(|keys| keys.into_iter().all(is_small))
     }
 
     /// A hash with an end may expire first, and a write then frees all of it.
@@ -70,23 +71,39 @@ impl Data {
     }
 }
 
-/// The keys of an operation that looks at nothing else, and the number of keys or fields that it touches.
-fn simple_keys<'a, 'b>(operation: &'a StoreOperation<'b>) -> Option<(&'a [Text<'b>], usize)> {
+/// The number of keys or fields that an operation touches. `None` if it may do more than little work for each.
+fn simple_count(operation: &Op<'_>) -> Option<usize> {
     match operation {
-        StoreOperation::Get(key)
-        | StoreOperation::Set { key, .. }
-        | StoreOperation::Increment { key, .. }
-        | StoreOperation::DeleteIfEqual { key, .. } => Some((std::slice::from_ref(key), 1)),
-        StoreOperation::Delete(keys) => Some((keys, keys.len())),
-        StoreOperation::WriteHash { key, write } => {
-            let fields = match write {
-                HashWrite::Set { pairs, .. } => pairs.len(),
-                HashWrite::Delete(names) => names.len(),
-                HashWrite::SetIfAbsent(..) | HashWrite::Increment(..) => 1,
-                HashWrite::IncrementFloat(..) => return None,
-            };
-            Some((std::slice::from_ref(key), fields))
+        Op::Get(_)
+        | Op::Set { .. }
+        | Op::Increment { .. }
+        | Op::DeleteIfEqual { .. }
+        | Op::Remaining { .. }
+        | Op::Expire { .. }
+        | Op::ExpireAfter { .. }
+        | Op::ExpireAt { .. }
+        | Op::GetAndExpire { .. }
+        | Op::Time => Some(1),
+        Op::Rename { .. } => Some(2),
+        Op::GetAll(names) | Op::Exists(names) | Op::Delete(names) | Op::HasScripts(names) => {
+            Some(names.len())
         }
+        Op::SetAll(pairs) | Op::SetAllIfAbsent(pairs) => Some(pairs.len()),
+        Op::Unchanged(watched) => Some(watched.len()),
+        Op::WriteString { write, .. } => match write {
+            StringWrite::Append(_) | StringWrite::IncrementFloat(_) | StringWrite::Take => Some(1),
+            // A later operation might reply the long string that this one makes.
+            StringWrite::SetRange(..) => None,
+        },
+        Op::WriteHash { write, .. } => Some(match write {
+            HashWrite::Set { pairs, .. } => pairs.len(),
+            HashWrite::Delete(names) => names.len(),
+            HashWrite::SetIfAbsent(..)
+            | HashWrite::Increment(..)
+            | HashWrite::IncrementFloat(..) => 1,
+        }),
+        Op::ReadHash { read: HashRead::Get(_) | HashRead::Exists(_), .. } => Some(1),
+        Op::ReadHash { read: HashRead::GetSome(names), .. } => Some(names.len()),
         _ => None,
     }
 }
@@ -101,8 +118,9 @@ mod tests {
     use super::*;
     use crate::resp::RespVersion;
     use crate::store::Store;
+    use crate::store::effects::ScriptCall;
     use crate::store::entry::{self, CommandBatch, LeaderStamp};
-    use crate::store::operation::{Expiry, SetCondition, SetReply};
+    use crate::store::operation::{Expiry, SetCondition, SetReply, StoreOperation};
     use crate::store::record::KeyRecord;
 
     fn set<'a>(key: &'a [u8], value: &'a [u8]) -> StoreOperation<'a> {
@@ -115,7 +133,11 @@ mod tests {
     fn stays(store: &mut Store, operations: Vec<StoreOperation<'_>>) -> bool {
         let protocol = RespVersion::Resp2;
         let batch = CommandBatch { database: 0, protocol, is_transaction: false, operations };
-        let mut bytes = entry::group(3, 7, None, &[&entry::encode(&ClientBatch::Commands(batch))]);
+        batch_stays(store, &ClientBatch::Commands(batch))
+    }
+
+    fn batch_stays(store: &mut Store, batch: &ClientBatch<'_>) -> bool {
+        let mut bytes = entry::group(3, 7, None, &[&entry::encode(batch)]);
         bytes.extend(LeaderStamp { time: 10, wall: 10, max_memory: u64::MAX }.to_bytes());
         let before = Arc::as_ptr(&store.now());
         store.apply(&[Command { id: EntryId::default(), bytes: &bytes }]);
@@ -131,6 +153,26 @@ mod tests {
         assert!(!stays(store, vec![set(b"long", &long)]));
         assert!(stays(store, vec![set(b"key", b"short")]));
         assert!(!stays(store, vec![set(b"long", b"short")]), "this frees the long value");
+    }
+
+    #[test]
+    fn a_script_changes_the_data_in_place_unless_many_keys_have_ended_since_its_start() {
+        let mut data = Data::default();
+        for key in 0..=MOST_KEYS {
+            data.keys_mut(0).put(KeyRecord::new(&key.to_le_bytes(), b"", Some(5)));
+        }
+        data.advance(8);
+        let store = &mut Store::default();
+        store.publish(data);
+
+        let calls = || {
+            let seen = xxhash_rust::xxh3::xxh3_128(b"+OK\r\n").to_le_bytes();
+            let operation = set(b"key", b"short");
+            vec![ScriptCall { database: 0, protocol: RespVersion::Resp2, operation, seen }]
+        };
+        assert!(batch_stays(store, &ClientBatch::LateCalls(6, calls())));
+        assert!(store.now().has(0, b"key"));
+        assert!(!batch_stays(store, &ClientBatch::LateCalls(5, calls())));
     }
 
     fn set_fields<'a>(names: &'a [[u8; 8]], value: &'a [u8]) -> Vec<StoreOperation<'a>> {

@@ -1,16 +1,18 @@
 //! The keys of one database, with their values and ends. A key that has ended is absent at once, although it
 //! stays in memory until a sweep removes it.
 
-use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+use std::ops::Range;
+
+use rpds::RedBlackTreeSetSync;
 
 use super::entry::ClusterMillis;
 use super::hashes::Fields;
 use super::keyspace_events::{KeyChange, KeyJournal};
+use super::name_order;
 use super::record::{KeyRecord, place};
+use super::removals::RemovedVersions;
 use super::trie::RecordSet;
 
-/// `WATCH` cannot tell apart absent keys whose places are equal modulo this number.
-const REMOVAL_SLOTS: u64 = 1 << 14;
 /// From level 3 on, a flush visits at most so many keys. The number must be the same in all versions.
 const MOST_VISITED: usize = 4_096;
 
@@ -36,18 +38,24 @@ pub(super) struct Keys {
     pub(super) generation: u64,
     /// While a script's effects are applied: its time. The script sees its own keys as of then.
     pub(super) script_time: Option<ClusterMillis>,
-    /// For each slot, the highest version of a removed key. So `WATCH` notices a key that came and went.
-    pub(super) removed: RedBlackTreeMapSync<u16, u64>,
+    pub(super) removed: RemovedVersions,
     /// The generation of the last restore or large flush, which counts as a change of all keys.
     pub(super) restored: u64,
     /// While an operation runs whose events a subscriber may wait for: its changes.
     pub(super) journal: Option<KeyJournal>,
 }
 
+/// A key that is being replaced or removed.
+struct OldKey {
+    was_visible: bool,
+    version: u64,
+    end: Option<ClusterMillis>,
+}
+
 /// The keys that expire in a span of time. They share their memory with the database.
 pub(super) struct ExpiringKeys {
     ends: RedBlackTreeSetSync<(ClusterMillis, Box<[u8]>)>,
-    span: std::ops::Range<ClusterMillis>,
+    span: Range<ClusterMillis>,
 }
 
 impl ExpiringKeys {
@@ -105,9 +113,7 @@ impl Keys {
 
     /// All keys in memory, by their names. Neighbours in a snapshot then tend to change together.
     pub(super) fn sorted(&self) -> Vec<&KeyRecord> {
-        let mut records: Vec<&KeyRecord> = self.items.iter().collect();
-        records.sort_unstable_by_key(|record| record.key());
-        records
+        name_order::sorted(&self.items)
     }
 
     pub(super) fn is_visible(&self, record: &KeyRecord) -> bool {
@@ -128,7 +134,7 @@ impl Keys {
         match self.items.get(key) {
             Some(record) => record.version() > since || (existed && self.has_ended(record)),
             None if existed => true,
-            None => self.removed.get(&slot(place(key))).is_some_and(|version| *version > since),
+            None => self.removed.get(place(key)) > since,
         }
     }
 
@@ -142,15 +148,15 @@ impl Keys {
         self.ends.range((self.time, Box::default())..).map(|(end, _)| *end)
     }
 
-    /// The keys that expire when the time moves on to this moment, in that order.
-    pub(super) fn expiring_before(&self, until: ClusterMillis) -> impl Iterator<Item = &[u8]> {
-        let coming = self.ends.range((self.time, Box::default())..);
-        coming.take_while(move |(end, _)| *end < until).map(|(_, key)| &key[..])
+    /// The keys in memory whose ends lie in this span, in the order of time.
+    pub(super) fn ending_in(&self, span: Range<ClusterMillis>) -> impl Iterator<Item = &[u8]> {
+        let coming = self.ends.range((span.start, Box::default())..);
+        coming.take_while(move |(end, _)| *end < span.end).map(|(_, key)| &key[..])
     }
 
-    /// Like [`Keys::expiring_before`], for later use. `None` if no key expires.
+    /// The keys that expire when the time moves on to this moment, for later use. `None` if no key expires.
     pub(super) fn expiring(&self, until: ClusterMillis) -> Option<ExpiringKeys> {
-        self.expiring_before(until).next()?;
+        self.ending_in(self.time..until).next()?;
         Some(ExpiringKeys { ends: self.ends.clone(), span: self.time..until })
     }
 
@@ -193,11 +199,9 @@ impl Keys {
 
     /// Like [`Keys::put`], but the record keeps its version.
     pub(super) fn load(&mut self, record: KeyRecord) {
-        self.forget(record.key());
+        let old = self.forget(record.key());
+        self.move_end(record.key(), old.and_then(|old| old.end), record.end());
 
-        if let Some(end) = record.end() {
-            self.ends.insert_mut((end, record.key().into()));
-        }
         self.ended += usize::from(self.has_ended(&record));
         self.bytes += record.weight();
         self.longest = self.longest.max(record.content_bytes());
@@ -208,9 +212,10 @@ impl Keys {
 
     /// Removes the key. Returns whether it existed and had not ended.
     pub(super) fn remove(&mut self, key: &[u8]) -> bool {
-        let Some((was_visible, version)) = self.forget(key) else { return false };
+        let Some(OldKey { was_visible, version, end }) = self.forget(key) else { return false };
+        self.move_end(key, end, None);
         self.items.remove(key);
-        self.note_removal(place(key), version);
+        self.removed.raise(place(key), version);
         if was_visible {
             self.note(key, KeyChange::Removed);
         }
@@ -224,7 +229,7 @@ impl Keys {
             self.restored = self.generation;
         } else {
             for record in items.iter() {
-                self.note_removal(record.place(), record.version());
+                self.removed.raise(record.place(), record.version());
             }
         }
 
@@ -270,29 +275,29 @@ impl Keys {
         *self = Keys { generation: self.generation, restored: self.restored, ..newer };
     }
 
-    fn note_removal(&mut self, place: u64, version: u64) {
-        if version > self.removed.get(&slot(place)).copied().unwrap_or(0) {
-            self.removed.insert_mut(slot(place), version);
+    fn move_end(&mut self, key: &[u8], from: Option<ClusterMillis>, to: Option<ClusterMillis>) {
+        if from == to {
+            return;
+        }
+
+        if let Some(end) = from {
+            self.ends.remove_mut(&(end, key.into()));
+        }
+        if let Some(end) = to {
+            self.ends.insert_mut((end, key.into()));
         }
     }
 
-    /// Takes the key out of everything but `items`. Returns whether it was visible, and its version.
-    fn forget(&mut self, key: &[u8]) -> Option<(bool, u64)> {
+    /// Takes the key out of everything but `items` and `ends`.
+    fn forget(&mut self, key: &[u8]) -> Option<OldKey> {
         let record = self.items.get(key)?;
         let weight = record.weight();
         let was_visible = self.is_visible(record);
 
-        if let Some(end) = record.end() {
-            self.ends.remove_mut(&(end, key.into()));
-        }
         self.ended -= usize::from(self.has_ended(record));
         self.bytes -= weight;
         self.discarded = self.discarded.wrapping_add(weight);
 
-        Some((was_visible, record.version()))
+        Some(OldKey { was_visible, version: record.version(), end: record.end() })
     }
-}
-
-fn slot(place: u64) -> u16 {
-    (place % REMOVAL_SLOTS) as u16
 }

@@ -213,7 +213,7 @@ impl Data {
 }
 
 /// The databases that an operation in this one may change.
-fn databases_of(operation: &Op<'_>, database: u8) -> [u8; 2] {
+pub(super) fn databases_of(operation: &Op<'_>, database: u8) -> [u8; 2] {
     let target = if let Op::Copy { database, .. } = operation { *database } else { None };
     [database, target.unwrap_or(database)]
 }

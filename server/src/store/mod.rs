@@ -20,6 +20,7 @@ pub(crate) mod inbox;
 mod keys;
 pub(crate) mod keyspace_events;
 mod level;
+mod name_order;
 pub(crate) mod operation;
 mod outbox;
 pub(crate) mod part;
@@ -27,6 +28,7 @@ pub(crate) mod pattern;
 mod properties;
 mod reads;
 mod record;
+mod removals;
 pub(crate) mod replay;
 pub(crate) mod restore;
 pub(crate) mod script_cache;
@@ -38,6 +40,7 @@ pub(crate) mod subscribers;
 #[cfg(test)]
 mod tests;
 mod trie;
+mod undo;
 pub(crate) mod waiting;
 mod writes;
 

@@ -8,6 +8,8 @@ use serde_bytes::Bytes;
 
 use super::backup::{invalid, write_text};
 use super::data::DATABASES;
+use super::entry::encode_about;
+use super::hashes::Fields;
 use super::keys::Keys;
 use super::operation::Text;
 use super::record::KeyRecord;
@@ -65,13 +67,14 @@ impl<'a> KeyPart<'a> {
         out: &mut dyn Write,
     ) -> io::Result<()> {
         let key = Bytes::new(record.key());
-        let mut write = |content: PartContent<'_>| {
+        let mut write = |content: PartContent<'_>, bytes: usize| {
             let part = KeyPart { database, key, end, version, content };
-            write_text(&postcard::to_allocvec(&part).map_err(invalid)?, out)
+            write_text(&encode_about(key.len() + bytes, &part), out)
         };
 
         let Some(fields) = record.fields() else {
-            return write(PartContent::String(Bytes::new(&record.value().to_bytes())));
+            let value = record.value().to_bytes();
+            return write(PartContent::String(Bytes::new(&value)), value.len());
         };
 
         let most_bytes = PART_BYTES.max(key.len().min(16 << 20));
@@ -82,7 +85,7 @@ impl<'a> KeyPart<'a> {
             // Two lengths take up to 8 bytes.
             let length = field.key().len() + field.field_value().len() + 8;
             if bytes > 0 && bytes + length > most_bytes {
-                write(PartContent::Fields(first, std::mem::take(&mut pairs)))?;
+                write(PartContent::Fields(first, std::mem::take(&mut pairs)), bytes)?;
                 first = position;
                 bytes = 0;
             }
@@ -90,7 +93,7 @@ impl<'a> KeyPart<'a> {
             pairs.push((Bytes::new(field.key()), Bytes::new(field.field_value())));
             bytes += length;
         }
-        write(PartContent::Fields(first, pairs))
+        write(PartContent::Fields(first, pairs), bytes)
     }
 
     /// Adds the part to its key.
@@ -99,8 +102,9 @@ impl<'a> KeyPart<'a> {
         let record = match &self.content {
             PartContent::String(value) => KeyRecord::new(self.key, value, end),
             PartContent::Fields(first, pairs) => {
-                let known = keys.items.get(self.key).and_then(KeyRecord::fields);
-                let mut fields = known.cloned().unwrap_or_default();
+                // The known fields leave their record. A write to a clone would copy a path of the trie.
+                let mut fields = Fields::default();
+                keys.swap_fields(self.key, &mut fields);
                 for (offset, (name, value)) in (0..).zip(pairs) {
                     fields.set_at(first.saturating_add(offset), name, value);
                 }

@@ -12,6 +12,8 @@ type KeyNames<'a> = SmallVec<[Text<'a>; 2]>;
 
 /// The most bytes of an `i64` as text.
 const LONGEST_INTEGER: usize = 20;
+/// More than the bytes of any `f64` as text without an exponent, which are about 330.
+const LONGEST_SUM: usize = 512;
 
 /// A pattern for the operations that change nothing. They need no memory, and send no events.
 /// The caller imports `StoreOperation` as `Op`.
@@ -116,23 +118,36 @@ impl<'a> Op<'a> {
     }
 
     /// A bound on the growth that the store would measure. With that much room, it keeps no copy for an undo.
-    pub(super) fn most_measured_growth(&self) -> Option<u64> {
-        let (key, write) = match self {
-            Op::WriteHash { key, write } => (key, write),
-            Op::WriteString { key, write: StringWrite::Append(bytes) } => {
-                return Some(weight(key, bytes.len(), false));
+    pub(super) fn most_measured_growth(&self, before: &dyn Fn(Text<'_>) -> u64) -> Option<u64> {
+        let of = |name: Text<'_>, value: usize| weight(name, value, false);
+        let of_all = |pairs: &[(Text<'_>, Text<'_>)]| -> u64 {
+            pairs.iter().map(|(name, value)| of(name, value.len())).sum()
+        };
+
+        Some(match self {
+            Op::WriteHash { key, write } => {
+                let fields = match write {
+                    HashWrite::Set { pairs, .. } => of_all(pairs),
+                    HashWrite::SetIfAbsent(name, value) => of(name, value.len()),
+                    HashWrite::Increment(name, _) => of(name, LONGEST_INTEGER),
+                    HashWrite::IncrementFloat(name, _) => of(name, LONGEST_SUM),
+                    HashWrite::Delete(_) => return None,
+                };
+                of(key, 0) + fields
+            }
+            Op::WriteString { key, write } => match write {
+                StringWrite::Append(bytes) => of(key, bytes.len()),
+                StringWrite::SetRange(offset, bytes) => offset.saturating_add(of(key, bytes.len())),
+                StringWrite::IncrementFloat(_) => of(key, LONGEST_SUM),
+                StringWrite::Take => return None,
+            },
+            Op::SetAllIfAbsent(pairs) => of_all(pairs),
+            // The name of a key with an end counts twice.
+            Op::Copy { from, to, .. } | Op::Rename { from, to, .. } => {
+                before(from) + 2 * to.len() as u64
             }
             _ => return None,
-        };
-        let fields = match write {
-            HashWrite::Set { pairs, .. } => {
-                pairs.iter().map(|(name, value)| weight(name, value.len(), false)).sum()
-            }
-            HashWrite::SetIfAbsent(name, value) => weight(name, value.len(), false),
-            HashWrite::Increment(name, _) => weight(name, LONGEST_INTEGER, false),
-            HashWrite::IncrementFloat(..) | HashWrite::Delete(_) => return None,
-        };
-        Some(weight(key, 0, false) + fields)
+        })
     }
 
     /// The end that the operation gives a key, unless that may lie before the entry's time.

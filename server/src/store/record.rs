@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::entry::ClusterMillis;
 use super::hashes::Fields;
-use super::string_value::{LONGEST_WHOLE, PagedString, StringValue, overwritten};
+use super::string_value::{LONGEST_WHOLE, PAGE_BYTES, PagedString, StringValue, overwritten};
 
 /// What a key and an end count beside their bytes. The numbers decide which writes are refused, so they
 /// must be the same in all versions.
@@ -49,6 +49,13 @@ enum SharedContent {
     Hash(Fields),
 }
 
+/// What stays behind when a record moves. It has no head, so it may only be dropped.
+impl Default for KeyRecord {
+    fn default() -> KeyRecord {
+        KeyRecord::Short(Arc::default())
+    }
+}
+
 impl KeyRecord {
     /// A key that holds a string.
     pub(super) fn new(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> KeyRecord {
@@ -79,7 +86,7 @@ impl KeyRecord {
         end: Option<ClusterMillis>,
     ) -> KeyRecord {
         let mut pages = match old {
-            StringValue::Whole(old) if offset + bytes.len() <= LONGEST_WHOLE => {
+            StringValue::Whole(old) if old.len().max(offset + bytes.len()) <= PAGE_BYTES => {
                 return KeyRecord::new(key, &overwritten(old, offset, bytes), end);
             }
             StringValue::Whole(old) => PagedString::from(old),

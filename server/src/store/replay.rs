@@ -54,16 +54,16 @@ impl Data {
         if is_needed { Some(self.clone()) } else { None }
     }
 
-    /// The data after the calls, if each gets the reply that the script saw.
-    pub(crate) fn after_script(
-        &self,
+    /// Executes the calls, and undoes them unless each gets the reply that the script saw.
+    pub(crate) fn repeat_script(
+        &mut self,
         script: ScriptBatch<'_>,
         level: u32,
         limit: u64,
         undelayed: &mut Option<Data>,
-    ) -> StoreResult<Data> {
-        let mut seen = None;
-        if let Some(data) = undelayed {
+    ) -> StoreResult {
+        let mut seen = undelayed.clone();
+        if let Some(data) = &mut seen {
             let as_seen = ReplayRules {
                 rewinds: true,
                 delay: 0,
@@ -72,7 +72,7 @@ impl Data {
                 limit: u64::MAX,
             };
             data.generation = self.generation;
-            seen = Some(data.replay(script, as_seen)?);
+            data.replay(script, as_seen)?;
         }
 
         let delay = self.time().saturating_sub(script.time);
@@ -82,25 +82,28 @@ impl Data {
 
         let rewinds = script.is_late && (level < 4 || script.may_see_ended_keys());
         let rules = ReplayRules { rewinds, delay, compares_ends: seen.is_none(), level, limit };
-        match self.replay(script, rules) {
-            Ok(after) => {
-                *undelayed = seen;
-                Ok(after)
-            }
-            Err(CONFLICT) if !rewinds && delay > 0 => {
-                let as_late = ReplayRules { rewinds: true, ..rules };
-                let only_ends_differ = self.replay(script, as_late).is_ok();
-                Err(if only_ends_differ { EXPIRED } else { CONFLICT })
-            }
-            Err(error) => Err(error),
-        }
+        let before = self.undo_point(script.calls.iter().map(ScriptCall::located));
+        let Err(error) = self.replay(script, rules) else {
+            *undelayed = seen;
+            return Ok(());
+        };
+        self.undo(before);
+
+        let as_late = ReplayRules { rewinds: true, ..rules };
+        let only_ends_differ = error == CONFLICT
+            && !rewinds
+            && delay > 0
+            && self.clone().replay(script, as_late).is_ok();
+        Err(if only_ends_differ { EXPIRED } else { error })
     }
 
-    fn replay(&self, script: ScriptBatch<'_>, rules: ReplayRules) -> StoreResult<Data> {
-        let mut data = self.clone();
-        if rules.rewinds && script.time < self.time() {
-            data.wall = self.wall_time(script.time);
-            for keys in &mut data.databases {
+    /// After an error, the caller must undo the calls or drop the data.
+    fn replay(&mut self, script: ScriptBatch<'_>, rules: ReplayRules) -> StoreResult {
+        let time = self.time();
+        let wall = self.wall;
+        if rules.rewinds && script.time < time {
+            self.wall = self.wall_time(script.time);
+            for keys in &mut self.databases {
                 keys.rewind(script.time);
             }
         }
@@ -110,20 +113,20 @@ impl Data {
         run.delay = rules.delay;
         run.level = rules.level;
 
-        data.set_script_time(Some(script.time));
+        self.set_script_time(Some(script.time));
         for call in script.calls {
             run.database = call.database;
             run.replies.protocol = call.protocol;
-            let reply = data.call(rules.limit, &call.operation, &mut run)?;
+            let reply = self.call(rules.limit, &call.operation, &mut run)?;
             if !rules.accepts(call, reply) {
                 return Err(CONFLICT);
             }
         }
-        data.set_script_time(None);
+        self.set_script_time(None);
 
-        data.advance(self.time());
-        data.wall = self.wall;
-        Ok(data)
+        self.advance(time);
+        self.wall = wall;
+        Ok(())
     }
 }
 

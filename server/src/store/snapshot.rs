@@ -178,10 +178,7 @@ fn take_clocks_and_restore(
 }
 
 fn put_rest(data: &Data, out: &mut impl Write) -> io::Result<()> {
-    let watched = data.databases.each_ref().map(|keys| {
-        let removals = keys.removed.iter().map(|(slot, version)| (*slot, *version));
-        (keys.restored, removals.collect())
-    });
+    let watched = data.databases.each_ref().map(|keys| (keys.restored, keys.removed.used_slots()));
 
     let rest = SnapshotRest {
         generation: data.generation,
@@ -203,7 +200,9 @@ fn take_rest(data: &mut Data, from: &mut impl Read) -> io::Result<()> {
     }
     for (keys, (restored, removed)) in data.databases.iter_mut().zip(rest.watched) {
         keys.restored = restored;
-        keys.removed = removed.into_iter().collect();
+        for (slot, version) in removed {
+            keys.removed.raise(slot.into(), version);
+        }
     }
     Ok(())
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
 
-/// A longer string has pages. These two numbers decide the work of an edit, so they must be the same in all versions.
+/// A longer string has pages. So has an edited string that is longer than one page.
+/// These two numbers decide the work of an edit, so they must be the same in all versions.
 pub(super) const LONGEST_WHOLE: usize = 64 << 10;
 pub(super) const PAGE_BYTES: usize = 8 << 10;
 

@@ -100,10 +100,9 @@ impl Keys {
         let length = old.len().max(offset + bytes.len());
 
         // Before level 4, an edit counts as a copy of the whole string.
-        let has_pages = old.len() > LONGEST_WHOLE;
         let copied = match run.level {
             ..4 => length,
-            _ if has_pages => bytes.len() + PAGE_BYTES,
+            _ if old.len() > LONGEST_WHOLE => bytes.len() + PAGE_BYTES,
             _ => length.min(LONGEST_WHOLE + bytes.len()),
         };
         run.spend(2 * copied as u64)?;

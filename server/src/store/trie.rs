@@ -163,9 +163,21 @@ impl TrieNode {
         if let TrieNode::Branch(_, len) = self { *len } else { self.records().len() }
     }
 
-    fn leaf(records: impl Iterator<Item = (u64, KeyRecord)>) -> TrieNode {
-        let records: Arc<[_]> = records.collect();
-        if records.is_empty() { TrieNode::Empty } else { TrieNode::Leaf(records) }
+    fn leaf(records: Vec<(u64, KeyRecord)>) -> TrieNode {
+        if records.is_empty() { TrieNode::Empty } else { TrieNode::Leaf(records.into()) }
+    }
+
+    /// Empties a leaf. Its records move unless the leaf is shared, because a clone of a record has to count
+    /// its holders in memory that is rarely in the cache.
+    fn take_records(&mut self) -> Vec<(u64, KeyRecord)> {
+        let mut records = Vec::with_capacity(self.len() + 1);
+        if let TrieNode::Leaf(mut leaf) = std::mem::take(self) {
+            match Arc::get_mut(&mut leaf) {
+                Some(own) => records.extend(own.iter_mut().map(std::mem::take)),
+                None => records.extend_from_slice(&leaf),
+            }
+        }
+        records
     }
 
     /// Returns whether the key is new.
@@ -185,9 +197,9 @@ impl TrieNode {
             (Ok(at) | Err(at), _) => at,
         };
 
-        let (before, after) = self.records().split_at(at);
-        let records = before.iter().cloned().chain([(place, record)]).chain(after.iter().cloned());
-        if self.records().len() < LEAF_RECORDS || bits == 0 {
+        let mut records = self.take_records();
+        records.insert(at, (place, record));
+        if records.len() <= LEAF_RECORDS || bits == 0 {
             *self = TrieNode::leaf(records);
         } else {
             let mut branch = TrieNode::Branch(Arc::default(), 0);
@@ -203,8 +215,9 @@ impl TrieNode {
     fn remove(&mut self, bits: u32, place: u64, key: &[u8]) -> bool {
         let TrieNode::Branch(children, len) = self else {
             let Ok(at) = search(self.records(), place, key) else { return false };
-            let (before, after) = self.records().split_at(at);
-            *self = TrieNode::leaf(before.iter().chain(&after[1..]).cloned());
+            let mut records = self.take_records();
+            records.remove(at);
+            *self = TrieNode::leaf(records);
             return true;
         };
 
@@ -215,7 +228,7 @@ impl TrieNode {
 
         // A branch with few records becomes a leaf again. By then, its children are leaves too.
         if *len <= LEAF_RECORDS / 2 {
-            *self = TrieNode::leaf(children.iter().flat_map(TrieNode::records).cloned());
+            *self = TrieNode::leaf(children.iter_mut().flat_map(TrieNode::take_records).collect());
         }
         was_there
     }

@@ -28,8 +28,9 @@ impl Data {
             return false;
         }
 
-        let surely_fits =
-            operation.most_measured_growth().is_some_and(|most| self.bytes() + most <= limit);
+        let keys = self.keys(run.database);
+        let most = operation.most_measured_growth(&|key| keys.weight_of(key));
+        let surely_fits = most.is_some_and(|most| most.saturating_add(self.bytes()) <= limit);
         if surely_fits || operation.growth(&|_| 0).is_some() {
             self.execute(operation, run);
             return true;
@@ -62,7 +63,7 @@ impl Data {
         };
 
         // The first sum needs no look-up.
-        sum(&|_| 0) <= room || sum(&|key| keys.get(key).map_or(0, KeyRecord::weight)) <= room
+        sum(&|_| 0) <= room || sum(&|key| keys.weight_of(key)) <= room
     }
 
     /// Executes an operation, and replies to it.
@@ -302,6 +303,10 @@ impl Data {
 }
 
 impl Keys {
+    fn weight_of(&self, key: &[u8]) -> u64 {
+        self.get(key).map_or(0, KeyRecord::weight)
+    }
+
     fn set_all(&mut self, pairs: &[(Text<'_>, Text<'_>)]) {
         for (key, value) in pairs {
             self.put(KeyRecord::new(key, value, None));

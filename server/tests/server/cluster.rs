@@ -401,7 +401,7 @@ impl Cluster {
                 Ok(result) => Some(result),
                 Err(error) if error == last => None,
                 Err(error) => {
-                    println!("quorate {}: {error}", arguments.join(" "));
+                    eprintln!("quorate {}: {error}", arguments.join(" "));
                     last = error;
                     None
                 }
