@@ -88,6 +88,7 @@ fn each_further_feature_passes_and_catches_its_bug() {
     }
 
     for (bug, scenario) in [
+        (Bug::DropsMatchingLog, "everything-snapshot"),
         (Bug::CountsOldVotes, "everything-third"),
         (Bug::AnswersForTheLost, "everything-wipe"),
         (Bug::GrantsBeforeDurable, "everything-stall"),

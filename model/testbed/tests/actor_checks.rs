@@ -263,7 +263,6 @@ fn symmetry_loses_no_class_of_states_in_generated_scenarios() {
         "change-plain-01234-to-1",
         "change-plain-0-to-01234",
         "change-plain-012-to-34",
-        "change-duel-012-to-3",
         "change-rivals-012-to-0",
         "change-handover-0-to-12",
         "change-crash-012-to-0-demote",
@@ -281,6 +280,7 @@ fn symmetry_loses_no_class_of_states_in_larger_scenarios() {
     for name in ["blackout", "command", "lease", "third", "remove", "twice", "five", "replace"] {
         assert_loses_no_class_of_states(named(name));
     }
+    assert_loses_no_class_of_states(named("change-duel-012-to-3"));
 }
 
 #[test]
