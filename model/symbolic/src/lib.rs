@@ -16,7 +16,7 @@
 //! | `relations.rs`, `changes.rs`, `layout.rs` | what a step does to each level of the diagram, and the order of the levels |
 //! | `actors.rs` | the model and its guide as plain numbers |
 //! | `table.rs`, `shown.rs` | the [`Table`] of learned steps, which other searches can use too |
-//! | `diagrams.rs`, `nodes.rs`, `cache.rs` | sets of states |
+//! | `diagrams/`, `cache.rs` | sets of states |
 
 mod actors;
 mod cache;
@@ -26,7 +26,6 @@ mod inboxes;
 mod interner;
 mod judge;
 mod layout;
-mod nodes;
 mod plain;
 mod relations;
 mod run;

@@ -3,6 +3,8 @@
 //! A node has an edge for each first value, which leads to the set of all that may follow. No node
 //! exists twice, so equal sets have the same number. No path skips a level.
 
+mod nodes;
+
 use std::cmp::Ordering;
 use std::hash::BuildHasher;
 use std::mem;
@@ -13,7 +15,7 @@ use foldhash::fast::FixedState;
 
 use crate::cache::Cache;
 use crate::interner::narrow;
-use crate::nodes::Nodes;
+use nodes::Nodes;
 
 /// The position of a node's head among the cells.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -5,7 +5,7 @@
 
 use std::mem;
 
-use crate::diagrams::{EMPTY, Set};
+use super::{EMPTY, Set};
 
 const LEAST_SLOTS: usize = 1 << 10;
 
