@@ -65,6 +65,12 @@ impl Client {
         self.reply()
     }
 
+    /// Like [`Client::call`], for a server that may close the connection.
+    pub(crate) fn try_call(&mut self, words: &str) -> io::Result<String> {
+        self.stream().write_all(&request(words.split(' ')))?;
+        self.try_reply()
+    }
+
     /// Runs a script with these words after it.
     pub(crate) fn eval(&mut self, script: &str, words: &str) -> String {
         self.send(request(["EVAL", script].into_iter().chain(words.split(' '))));

@@ -4,12 +4,16 @@
 //! fields, order, types and values, apart from [`DIFFERENCES`]. A port or a run's id counts as its node's role.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::cluster::eventually;
 use crate::sentinel_port::{Sentinels, others, words};
 use crate::valkey::{self, Valkey};
+
+/// How long both sides may take to settle.
+const PATIENCE: Duration = Duration::from_secs(90);
 
 /// What only one side has, or has with another value. `docs/reference/sentinel.md` gives each reason.
 #[rustfmt::skip]
@@ -90,43 +94,47 @@ impl Observer {
         Observer { sentinel, running, roles, left_out: BTreeMap::new() }
     }
 
-    /// All questions with their replies, in both versions of the protocol.
-    fn observe(&mut self) -> Vec<(String, Reply)> {
+    /// All questions with their replies, in both versions of the protocol. Fails if a node closes the connection,
+    /// as Valkey does when a Sentinel gives it another role.
+    fn observe(&mut self) -> io::Result<Vec<(String, Reply)>> {
         let mut seen = Vec::new();
         for hello in ["HELLO 2", "HELLO 3"] {
             let mut client = Client::new(self.sentinel);
-            let greeting = self.greeting(&client.call(hello));
+            let greeting = self.greeting(&client.try_call(hello)?);
             seen.push((hello.to_owned(), greeting));
             for question in QUESTIONS {
-                let reply = self.normal(parse(&mut &*client.call(question)));
+                let reply = self.normal(parse(&mut &*client.try_call(question)?));
                 seen.push((format!("{hello}, {question}"), reply));
             }
-            let listed = ["MASTER", "REPLICAS"]
-                .map(|it| words(&client.call(&format!("SENTINEL {it} shop"))));
+            let master = client.try_call("SENTINEL MASTER shop")?;
+            let listed = words(&(master + &client.try_call("SENTINEL REPLICAS shop")?));
             for port in self.running.clone() {
-                seen.extend(self.ask_node(port, hello, &listed.join(" ")));
+                seen.extend(self.ask_node(port, hello, &listed)?);
             }
         }
         seen.sort();
-        seen
+        Ok(seen)
     }
 
-    fn ask_node(&mut self, port: u16, hello: &str, listed: &str) -> Vec<(String, Reply)> {
+    fn ask_node(
+        &mut self,
+        port: u16,
+        hello: &str,
+        listed: &str,
+    ) -> io::Result<Vec<(String, Reply)>> {
         let mut client = Client::new(port);
         let role = self.roles.get(&port.to_string()).cloned().unwrap_or_default();
-        let greeting = self.greeting(&client.call(hello));
-        let info = client.call("INFO server");
+        let greeting = self.greeting(&client.try_call(hello)?);
+        let info = client.try_call("INFO server")?;
         let run = info.lines().find_map(|it| it.strip_prefix("run_id:")).unwrap_or("none");
         let is_listed = listed.contains(&format!("port {port} runid {run} "));
         let mut replies =
             vec![("HELLO", greeting), ("run_id", Reply::Text('#', is_listed.to_string()))];
         for question in ["ROLE", "INFO replication"] {
-            replies.push((question, self.normal(parse(&mut &*client.call(question)))));
+            replies.push((question, self.normal(parse(&mut &*client.try_call(question)?))));
         }
-        replies
-            .into_iter()
-            .map(|(question, reply)| (format!("{hello}, {role}, {question}"), reply))
-            .collect()
+        let named = |(question, reply)| (format!("{hello}, {role}, {question}"), reply);
+        Ok(replies.into_iter().map(named).collect())
     }
 
     /// The reply to `HELLO`, without the values that describe the program and the connection.
@@ -249,7 +257,13 @@ fn agree(when: &str, observers: impl Fn() -> [Observer; 2]) -> BTreeSet<String> 
     let began = Instant::now();
     loop {
         let mut sides = observers();
-        let [ours, theirs] = sides.each_mut().map(Observer::observe);
+        let (ours, theirs) = match sides.each_mut().map(Observer::observe) {
+            [Ok(ours), Ok(theirs)] => (ours, theirs),
+            [Err(error), _] | [_, Err(error)] => {
+                assert!(began.elapsed() < PATIENCE, "{when}: {error}");
+                continue;
+            }
+        };
         let difference = ours.iter().zip(&theirs).find(|(ours, theirs)| ours != theirs);
         let Some((our, their)) = difference else {
             assert_eq!(ours.len(), theirs.len());
@@ -257,7 +271,7 @@ fn agree(when: &str, observers: impl Fn() -> [Observer; 2]) -> BTreeSet<String> 
             let differs = |name: &&String| ours.get(*name) != theirs.get(*name);
             return ours.keys().chain(theirs.keys()).filter(differs).cloned().collect();
         };
-        assert!(began.elapsed() < Duration::from_secs(90), "{when}:\n{our:?}\nis not\n{their:?}");
+        assert!(began.elapsed() < PATIENCE, "{when}:\n{our:?}\nis not\n{their:?}");
         std::thread::sleep(Duration::from_millis(250));
     }
 }
@@ -320,7 +334,8 @@ fn the_port_for_sentinel_answers_as_valkeys_sentinel_does() {
         };
         // A replica tries to connect now and then.
         let replies = eventually("the node waits", || {
-            Some(side.ask_node(port, "HELLO 3", ""))
+            side.ask_node(port, "HELLO 3", "")
+                .ok()
                 .filter(|it| format!("{it:?}").contains("\"connect\""))
         });
         differences.extend(side.left_out.into_keys());
