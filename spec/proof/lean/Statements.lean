@@ -124,6 +124,7 @@ structure State where
   backed : Server → Server → Term → Time → Prop  -- the first granted a pre-vote to that round of the second
   granted : Server → Time                        -- when the server granted its latest pre-vote
   in_contact : Server → Time → Prop              -- the server heard a leader less than an election timeout before then
+  doubting : Server → Time → Prop                -- since one such request, it has believed its leader to be gone
   elected : Term → Time                          -- when the leader of the term was elected
   resigned : Term → Prop                         -- the leader of the term has stepped down or crashed
   lost : Term → Prop                             -- a quorum has granted its pre-votes to a round of this term:
@@ -152,9 +153,10 @@ def replaced (C : Cluster) (s : State) (p : Log) (t : Term) : Prop :=
 def idle (C : Cluster) (s : State) (n : Server) : Prop :=
   s.won n (s.term n) → s.resigned (s.term n)
 
-/-- Since `i`, `m` has never been without a leader's request for an election timeout. -/
+/-- Since `i`, `m` has never been without a leader's request for an election timeout, nor doubted that leader.
+-/
 def hears (C : Cluster) (s : State) (m : Server) (i : Time) : Prop :=
-  ∀ (k : Time), i ≤ k ∧ k ≤ s.now → s.in_contact m k
+  ∀ (k : Time), i ≤ k ∧ k ≤ s.now → s.in_contact m k ∧ ¬s.doubting m k
 
 /-- `m` has led term `t` since before `i`. -/
 def leads (C : Cluster) (s : State) (m : Server) (t : Term) (i : Time) : Prop :=
@@ -176,7 +178,7 @@ structure Initially (C : Cluster) (s : State) : Prop where
   NoLease : ∀ (n : Server) (t : Term) (i : Time) (c : Server) (r : Read), ¬s.heard n t i ∧ ¬s.told t
     ∧ ¬s.heir c t ∧ ¬s.leased r
   NoPoll : (∀ (c : Server) (t : Term) (i : Time) (l : Log) (n : Server), ¬s.polled c t i l ∧ ¬s.backed n c t i
-    ∧ ¬s.in_contact n i) ∧ (∀ (t : Term), ¬s.resigned t ∧ ¬s.lost t)
+    ∧ ¬s.in_contact n i) ∧ (∀ (t : Term) (n : Server) (i : Time), ¬s.resigned t ∧ ¬s.lost t ∧ ¬s.doubting n i)
 
 inductive Step (C : Cluster) (s : State) : State → Prop
   /-- A server hears of a later term. -/
@@ -317,6 +319,12 @@ inductive Step (C : Cluster) (s : State) : State → Prop
       promise := update s.promise n h
       heard := fun n' t' k => s.heard n' t' k ∨ n' = n ∧ t' = t ∧ k ≤ i
       in_contact := fun n' k => s.in_contact n' k ∨ n' = n ∧ s.now ≺ k ∧ k ≺ C.release n j }
+  /-- A server believes that its leader is gone, and moves the beginning of its promise back to `j`. -/
+  | lose_leader (n : Server) (j : Time)
+    (promise_on_leader_lost : ∀ (t : Term) (i : Time), s.heard n t i → i ≤ j)
+    : Step C s { s with
+      promise := update s.promise n j
+      doubting := fun n' k => s.doubting n' k ∨ n' = n ∧ s.in_contact n k }
   /-- A leader tells a server to campaign. -/
   | hand_over (t : Term)
     (_ : s.led t)

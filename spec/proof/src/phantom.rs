@@ -18,12 +18,13 @@ pub const THEOREM: &str = "LeaseExclusive";
 pub const MARGIN: &str = "Drift";
 
 /// What only leases need: their guards, and the margin.
-pub const LEASE_RULES: [&str; 13] = [
+pub const LEASE_RULES: [&str; 14] = [
     "promise_on_term_change",
     "promise_permits_campaign",
     "promise_permits_vote",
     "promise_on_restart",
     "promise_on_contact",
+    "promise_on_leader_lost",
     "lease_start",
     "claims_handover",
     "obeys_timeout_now",
@@ -36,7 +37,7 @@ pub const LEASE_RULES: [&str; 13] = [
 
 /// The steps of the search. Each has a further condition that keeps the runs short, and says whether
 /// every run may take it.
-const STEERED: [(&str, &str, bool); 9] = [
+const STEERED: [(&str, &str, bool); 10] = [
     ("tick", "all k: k < i implies k <= now", true),
     ("campaign", "not led(t) and (all v: v < t implies v = zero or led(v))", true),
     ("vote", "not led(t)", true),
@@ -46,6 +47,7 @@ const STEERED: [(&str, &str, bool); 9] = [
     ("take_over", "not led(t)", false),
     ("restart", "e = empty and j <= now", false),
     ("raise_term", "all v: v < t implies v <= term(n)", false),
+    ("lose_leader", "j < promise(n)", false),
 ];
 const LATE_READ: (&str, &str) = ("read", "some u: led(u) and t < u");
 
