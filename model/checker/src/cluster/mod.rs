@@ -279,7 +279,7 @@ impl ClusterCheck {
     }
 
     /// Says whether the code has changed since its results were recorded. A pass of changed code is
-    /// searched again without symmetry.
+    /// searched again without symmetry, and with fewer guesses.
     #[doc(hidden)]
     pub fn edited(mut self, is_edited: bool) -> ClusterCheck {
         self.is_edited = is_edited;

@@ -112,15 +112,14 @@ impl ClusterCheck {
         None
     }
 
-    /// The guesses of an unchanged slice are among its declared bounds, but only under the sound rules.
+    /// The guesses of an unchanged slice are among its declared bounds, but only for the recorded code.
     fn distrusts_guesses(&self, slice: &Slice) -> bool {
-        slice.is_custom() || self.mutation.is_some()
+        slice.is_custom() || self.mutation.is_some() || self.is_edited
     }
 
     fn recheck_slice(&self, run: &SliceResult, review: &mut Review) -> Rechecked<()> {
         let slice = run.slice;
-        let distrusts_guesses = self.distrusts_guesses(&slice);
-        if !distrusts_guesses && !self.is_edited {
+        if !self.distrusts_guesses(&slice) {
             return Ok(());
         }
 
@@ -137,11 +136,7 @@ impl ClusterCheck {
 
         let watch = cluster.limits.watch(Instant::now());
         let pass = FirstPass { states: run.unique as usize, is_cut_short: false };
-        let doubts = match distrusts_guesses {
-            true => pass.doubts(&check, &watch)?,
-            false => Vec::from_iter(pass.doubt_about_names(&check, &watch)?),
-        };
-        for doubt in doubts {
+        for doubt in pass.doubts(&check, &watch)? {
             review.add_doubt_about(&slice, doubt);
         }
 
