@@ -1,4 +1,4 @@
-"""The two judges of a mechanical edit: the tests of the specification, and two one-server checks."""
+"""The two judges of a mechanical edit: the tests of the specification, and three one-server checks."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from switches import Edit
 from workspace import CHECKER, COPY, SLOW, TESTS, Failure, cargo, failure, time_limit
 
-CHECKS = ["one-server-random-added", "one-server-added"]
+CHECKS = ["one-server-random-added", "one-server-added", "one-server-random-failover"]
 
-# The two checks are short, so full optimisation would cost more than it saves.
+# The checks are short, so full optimisation would cost more than it saves.
 LIGHTLY_OPTIMISED = [
     f"--config=profile.dev.package.{crate}.opt-level={level}"
     for crate, level in [("quorate-checker", 1), ("quorate-testbed", 1), ("quorate-lab", 0), ("quorate-proof", 0)]

@@ -168,7 +168,10 @@ fn an_explained_claim_names_its_slices_mutants_and_commands() {
     };
     assert!(slices::named(check.strip_prefix("check ").expect("a check")).is_some(), "{check}");
     assert_eq!(commands(Claim::StableLeader), ["check links"]);
-    assert_eq!(commands(Claim::CopyCommitted), ["check one-server-added one-server-random-added"]);
+    assert_eq!(
+        commands(Claim::CopyCommitted),
+        ["check one-server-added one-server-random-added one-server-random-failover"]
+    );
 }
 
 /// Only mutants and cut links refute the claims of progress.

@@ -81,6 +81,17 @@ pub enum Input {
         /// The last entry that the snapshot covers.
         index: Index,
     },
+    /// The driver believes that this leader's process is gone. A server that follows it in this term
+    /// campaigns without waiting for its election timeout, but cuts no lease short (rules L14, L15).
+    ///
+    /// Safety does not depend on the belief being true. Pass on the messages that have arrived first,
+    /// because a late request of that leader renews the promise.
+    LeaderLost {
+        /// The leader.
+        leader: NodeId,
+        /// Its term.
+        term: Term,
+    },
 }
 
 impl Input {

@@ -361,6 +361,7 @@ fn renamed_move(mut chosen: Move, new_name: NewName<'_>) -> Move {
         | Move::Input(
             Input::SnapshotFailed { peer, .. }
             | Input::TransferLeadership(peer)
+            | Input::LeaderLost { leader: peer, .. }
             | Input::SendSnapshot { to: peer, .. },
         ) => {
             peer.rename(new_name);
@@ -405,13 +406,21 @@ fn assert_move_commutes(server: &mut Server, (chosen, draw): (Move, u64), new_na
     let mut twin = renamed_server(server, new_name);
     let twin_outcome = play(&mut twin, (renamed_move(chosen.clone(), new_name), draw));
 
+    let takes_turns = matches!(chosen, Move::Input(Input::LeaderLost { .. }));
     let outcome = renamed_outcome(play(server, (chosen, draw)), new_name);
+
+    // Rule L15 moves the election timer by the order of the ids. The models that rename servers forget
+    // that timer, or have a heartbeat interval whose tenth is 0.
+    if takes_turns {
+        server.node.forget_election_timer(server.node.promised_until());
+        twin.node.forget_election_timer(twin.node.promised_until());
+    }
 
     assert_eq!(renamed_server(server, new_name).node, twin.node);
     assert_eq!(comparable(outcome), comparable(twin_outcome));
 }
 
-/// The law of `Rename`: the rules only ask whether two ids are equal.
+/// The law of `Rename`: apart from rule L15, the rules only ask whether two ids are equal.
 #[test]
 fn prop_a_step_commutes_with_renaming_the_servers() {
     fn law<const IS_HELPED: bool>(start: Start, script: Vec<Turn>, Names(names): Names) {

@@ -12,6 +12,7 @@ mod disk_laws;
 mod durability;
 mod effects;
 mod elections;
+mod failover;
 mod findings;
 mod forwarded_reads;
 mod known_commit;

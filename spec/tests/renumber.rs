@@ -56,6 +56,7 @@ fn moved(chosen: &Move) -> Move {
             *entry = moved_id(*entry);
             *term = (LATER.term)(*term);
         }
+        Input::LeaderLost { term, .. } => *term = (LATER.term)(*term),
         Input::Tick
         | Input::Persisted(_)
         | Input::Propose { .. }

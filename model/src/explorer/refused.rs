@@ -179,6 +179,7 @@ fn handler_of(input: &Input) -> SpecFunction {
         Input::Receive(envelope) | Input::ReceiveWithoutSnapshot(envelope) => {
             return SpecFunction::of_message(envelope.message.body.kind());
         }
+        Input::LeaderLost { .. } => return SpecFunction::LEADER_LOST,
         Input::Tick => "Timeout",
         Input::Persisted(_) => "Report",
         Input::Propose { .. } => "Propose",

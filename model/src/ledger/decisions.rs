@@ -34,6 +34,7 @@ The [glossary](docs/reference/glossary.md) defines *old copy*, *evidence* and *t
 | which addresses to try, and when a copied directory drops its saved addresses | `peers/routes.rs`, `peers/relocation.rs` |
 | to ignore a peer with other session limits; the limits for unknown peers | `peers/agreement.rs`, `peers/book.rs` |
 | the cluster's name, the versions and the certificates in a handshake | `tcp/greeting.rs`, `tcp/tls.rs` |
+| that a peer's process is gone | `tcp/peer_process.rs` |
 | to ignore and report a reply in which a follower lacks an entry that it has acknowledged | `driver/members/old_copies.rs` |
 | that this node was removed, and refuses clients | `driver/members/removal.rs` |
 | which reads share a round, and that the ids of reads differ across restarts | `driver/clients/reads.rs` |

@@ -23,13 +23,13 @@ const MAIN_CLAIMS: [(&str, Claim, &str); 4] = [
     (
         "Pre-vote",
         Claim::NonDisruption,
-        "assuming that a quorum has heard the leader ever since the pre-vote began, and that the leader does not hand over",
+        "assuming that a quorum has heard the leader ever since the pre-vote began, that none of it believes the leader to be gone, and that the leader does not hand over",
     ),
 ];
 
 /// Raft itself has these exceptions, so they stand beside the claim, and not beside one kind of evidence.
 const EARLIER_PRE_VOTE: &str = " Raft still lets a leader be deposed after a handover, or by \
-    pre-votes that a quorum granted before it heard that leader.";
+    pre-votes that a quorum granted before it heard that leader, or while it believed that leader to be gone.";
 
 const DEEP: &str =
     "Actor model [with 2 messages in flight](model/actors/README.md#two-messages-in-flight)";

@@ -53,6 +53,7 @@ pub(crate) const NOT_CLAIMED: &str = "
 - **That pre-vote stops removed servers.** The promise not to vote protects the leader from them. A removed server that
   cannot hear of its removal campaigns forever.
 - **Founding a cluster from data, and the repair of a lost snapshot.** Neither the proof nor a slice covers them. The one-server checks, the model of snapshots, and the actor model's family `change-damage` cover the repair.
+- **That a leader is gone when a follower believes so.** Safety does not rest on that belief. The proof, the check `one-server-failover` and the actor model give it to any server at any time. No slice has it.
 - **Your state machine.** It must give the same result on every node, and its snapshot must match its state.
 ";
 

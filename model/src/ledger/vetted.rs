@@ -5,7 +5,7 @@
 //! does not renew this trust.
 
 /// The hash of the claims when they were last vetted. A test prints the present hash.
-const VETTED: &str = "bd15049eb5a2";
+const VETTED: &str = "089523d00502";
 
 /// The hash of the claims in this program.
 pub const CLAIMS: &str = env!("QUORATE_CLAIMS_HASH");

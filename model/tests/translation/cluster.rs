@@ -45,7 +45,9 @@ pub(crate) fn run(
 ) -> Option<Objection> {
     let lease = Lease { duration: Duration(LEASE), drift_ppm: 0, granularity: Duration(0) };
     let params = Params::new(Duration(TIMEOUT), Duration(2));
-    let params = Params { lease: Some(lease), pre_vote: seed.is_multiple_of(2), ..params };
+    // The loss of a leader shortens a promise only without leases.
+    let lease = Some(lease).filter(|_| !seed.is_multiple_of(5));
+    let params = Params { lease, pre_vote: seed.is_multiple_of(2), ..params };
     let protocol = Protocol { rules: Guards::of(mutation).silent(), params };
     let learners = [NodeId(3)].into_iter().collect();
     let members = Configuration { learners, ..Configuration::of([0, 1, 2].map(NodeId)) };
@@ -113,6 +115,11 @@ impl Cluster<'_> {
                 self.now += 1;
                 compare(ClaimSet::NONE, self.page.tick(self.now))?;
                 (0..SERVERS).try_for_each(|id| self.step(id, Input::Tick))
+            }
+            30 => {
+                let node = &self.servers[any].node;
+                let leader = node.leader().unwrap_or(other);
+                self.step(any, Input::LeaderLost { leader, term: node.current_term() })
             }
             _ => self.deliver(),
         }

@@ -100,7 +100,7 @@ fn both_refuse_the_same_step_of_a_mutant() {
             Some(Objection::OnlyRefines) | None => false,
             Some(refused) => panic!("{} with seed {seed}: {refused:?}", mutation.name()),
         };
-        if !(1..=600).any(refuse) {
+        if !(1..=3_000).any(refuse) {
             missed.push(format!("{} never breaks {guard}, only {seen:?}", mutation.name()));
         }
     }

@@ -124,6 +124,10 @@ impl<'m> Page<'m> {
         let (n, t) = (after.id().0 as Thing, after.current_term().0 as Thing);
         let received = if let Input::Receive(envelope) = input { Some(envelope) } else { None };
         let votes = after.voted_for().filter(|_| before.hard_state() != after.hard_state());
+        if matches!(input, Input::LeaderLost { .. }) && before != after {
+            let j = promise(after).min(self.run.value("promise", &[n]));
+            self.take("lose_leader", &[("n", n), ("j", j)])?;
+        }
         self.poll(before, after, effects)?;
         if votes == Some(after.id()) {
             let own = self.run.value("log", &[n]);

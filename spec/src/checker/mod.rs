@@ -24,6 +24,7 @@ impl Node {
 
         self.election_deadline = deadline(self.election_deadline);
         self.promised_until = deadline(self.promised_until);
+        self.leased_until = self.leased_until.map(deadline).filter(|at| *at < self.promised_until);
         for write in &mut self.unwritten {
             write.due_by = write.due_by.map(deadline);
         }

@@ -51,6 +51,7 @@ impl Node {
     pub fn cap_timers(&mut self, params: &Params, last: Instant) {
         let never = last.after(Duration(1));
         self.promised_until = self.promised_until.min(never);
+        self.leased_until = self.leased_until.filter(|at| *at < self.promised_until);
         self.election_deadline = self.election_deadline.min(never);
 
         if let Role::Leader(leadership) = &mut self.role {
@@ -82,6 +83,12 @@ impl Node {
     /// Ends the promise not to vote. For models, once the promise makes no difference any more.
     pub fn forget_promise(&mut self, now: Instant) {
         self.promised_until = now;
+    }
+
+    /// Lets a lease rest on the whole promise. For models without [`Input::LeaderLost`](crate::Input::LeaderLost),
+    /// the only input that asks.
+    pub fn forget_leased_part(&mut self) {
+        self.leased_until = None;
     }
 
     /// Forgets the answers to a leader that no lease can depend on any more.

@@ -55,7 +55,7 @@ claims! {
     /// Only a voter becomes leader: a voter of its latest configuration, or of the previous one
     /// while the latest is not known to be committed.
     LeaderIsVoter,
-    /// No step and no restart shortens a promise not to vote.
+    /// Only the loss of the leader shortens a promise not to vote, and it cuts no lease short.
     PromiseKept,
     /// No two entries ever share a `(term, index)`.
     EntryIdentity,

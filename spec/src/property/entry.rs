@@ -158,9 +158,9 @@ claims! {
         LeaderIsVoter: "Only a voter becomes leader: of its latest configuration, or of the previous one until it knows that the latest is committed.",
             "§4.2.2, §4.3", "leader_is_voter", needs [NonVoters],
             constrains ["transition/election", "transition/membership"];
-        PromiseKept: "A server that answers its leader promises not to vote, and neither a step nor a restart shortens a promise.",
+        PromiseKept: "A server that answers its leader promises not to vote. Only the loss of that leader shortens a promise, and never the part on which a lease may rest.",
             "§4.2.3, §6.4.1", "promise_kept", needs [Promise],
-            constrains ["transition/term", "transition/append_entries", "protocol"],
+            constrains ["transition/term", "transition/append_entries", "transition/failover", "protocol"],
             "The clock is monotonic across restarts.";
         LeaderAppendOnly: "While a server leads a term, its log only grows.",
             "§3.2, §3.5", "leader_append_only", needs [Entries],
@@ -221,7 +221,7 @@ claims! {
         NonDisruption: "Servers that do not hear the leader, and are no quorum, cannot depose it while the other voters hear it.",
             "§4.2.3, §9.6", "leader_undisturbed", needs [SettledLeader],
             constrains ["transition/term", "transition/pre_vote", "transition/request_vote"],
-            "Every other voter has heard this leader. Only the servers that the slice names time out, and their terms are not already higher.";
+            "Every other voter has heard this leader. Only the servers that the slice names time out, and their terms are not already higher. A voter that believes the leader to be gone counts as one that does not hear it.";
     }
     "spec/src/property/restart.rs" => {
         RestartRecovers: "After a crash at any moment, a server is a follower with the written term, vote and log, and with every durable committed entry.",

@@ -33,7 +33,7 @@ pub fn broken_by_step(params: &Params, before: &Node, input: &Input, after: &Nod
     broken.require(Claim::PreVoteSound, pre_vote_sound(params, before, input, after));
     broken.require(Claim::PreVoteSilent, pre_vote_silent(before, input, after));
     broken.require(Claim::LeaderIsVoter, leader_is_voter(before, after));
-    broken.require(Claim::PromiseKept, promise_kept(before, after));
+    broken.require(Claim::PromiseKept, promise_kept(before, Some(input), after));
 
     broken.require(Claim::LeaderAppendOnly, leader_append_only(before, after));
     broken.require(Claim::CommittedPrefixStable, committed_prefix_stable(before, after));
@@ -99,7 +99,7 @@ pub fn broken_by_restart(
     broken.require(Claim::RestartIsFollower, restart_is_follower(after));
     broken.require(Claim::SnapshotMonotonic, snapshot_monotonic(&reported.log, after));
     broken.require(Claim::RestartRecovers, restart_recovers(before, reported, recovered, after));
-    broken.require(Claim::PromiseKept, promise_kept(before, after));
+    broken.require(Claim::PromiseKept, promise_kept(before, None, after));
     broken.require(Claim::ConfigFollowsLog, config_is_recovered(recovered, after));
     broken.require(Claim::Refines, restarts(recovered, after).is_ok());
     broken
@@ -177,10 +177,15 @@ pub fn leader_is_voter(before: &Node, after: &Node) -> bool {
     !elected || may_lead(before)
 }
 
-/// The promise not to vote is never shortened, not even by a new term, role or leader (§6.4.1).
+/// Only the loss of its present leader shortens a server's promise not to vote: no new term, role or
+/// leader does. Nothing shortens the part on which a lease may rest (§6.4.1). A restart has no input.
 #[must_use]
-pub fn promise_kept(before: &Node, after: &Node) -> bool {
-    after.promised_until() >= before.promised_until()
+pub fn promise_kept(before: &Node, input: Option<&Input>, after: &Node) -> bool {
+    let loses_leader = matches!(input, Some(Input::LeaderLost { leader, term })
+        if before.leader() == Some(*leader) && before.current_term() == *term);
+
+    after.leased_until() >= before.leased_until()
+        && (loses_leader || after.promised_until() >= before.promised_until())
 }
 
 /// A leader only appends to its log (§3.2).

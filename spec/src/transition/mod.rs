@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `term` | receives messages and decides when the term rises | §3.3 |
 //! | `election` | handles timeouts, starts campaigns, becomes leader, steps down | §3.4, §6.2 |
+//! | `failover` | campaigns early when the leader's process is gone | |
 //! | `pre_vote` | asks whether a campaign could succeed, before raising the term | §9.6 |
 //! | `request_vote` | grants and counts votes | §3.4, §3.6.1 |
 //! | `append_entries` | accepts entries and heartbeats as a follower | §3.5 |
@@ -19,6 +20,7 @@
 mod append_entries;
 mod durability;
 mod election;
+mod failover;
 mod lost_snapshot;
 mod membership;
 mod pre_vote;

@@ -2,15 +2,14 @@
 
 use quorate_spec::{Forward, Index, Instant, Log, Node, NodeId, PendingWrite, Role, Term, WriteId};
 
-/// The private fields of a [`Node`]. Postcard encodes a struct like the tuple of its fields, and a saved
-/// violation fixes their order.
+/// The private fields of a [`Node`]. Postcard encodes a struct like the tuple of its fields.
 type Fields = (NodeId, BeforeRole, Role, AfterRole, WriteId, Vec<PendingWrite>, Vec<Forward>);
 
 /// The term, the vote, the log and the commit index.
 type BeforeRole = (Term, Option<NodeId>, Log, Index);
 
-/// The election timer, the promise and the durable index.
-type AfterRole = (Instant, Instant, Index);
+/// The election timer, the promise, its leased part and the durable index.
+type AfterRole = (Instant, Instant, Option<Instant>, Index);
 
 /// The fields of a node that a test may change.
 pub(crate) struct OpenNode {

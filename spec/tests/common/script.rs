@@ -206,7 +206,7 @@ fn helpful_move(dice: &mut Dice, node: &Node, now: u64) -> Move {
     }
 }
 
-/// An inquiry, or an input about a lost snapshot or a known commit, for a server in this state.
+/// An inquiry, or an input about a lost leader, a lost snapshot or a known commit, for a server in this state.
 pub(crate) fn some_rare_input(dice: &mut Dice, node: &Node) -> Input {
     let entry = some_entry(dice, node);
     let term = some_term(dice, node);
@@ -214,6 +214,7 @@ pub(crate) fn some_rare_input(dice: &mut Dice, node: &Node) -> Input {
     let peer = NodeId(1 + dice.below(5));
 
     match dice.below(4) {
+        0 if peer.0 > 3 => Input::LeaderLost { leader: node.leader().unwrap_or(peer), term },
         0 => Input::Committed { entry, term },
         1 => {
             Input::SendSnapshot { to: peer, index: dice.pick(&[entry.index, node.commit_index()]) }

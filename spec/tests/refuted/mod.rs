@@ -30,7 +30,10 @@ use membership::{
     committed_by_one_half, config_lost_at_restart, config_outlives_its_entry, elected_by_one_half,
     one_config_in_flight,
 };
-use pre_vote::{pre_vote_silent, pre_vote_sound, promise_kept, promise_kept_at_restart};
+use pre_vote::{
+    pre_vote_silent, pre_vote_sound, promise_kept, promise_kept_at_restart,
+    promise_kept_without_leader,
+};
 use quorate_spec::property::history::{Event, History};
 use quorate_spec::property::refines::refines;
 use quorate_spec::property::release::{SentVote, broken_by_release};
@@ -72,7 +75,9 @@ fn cases(claim: Claim) -> Vec<Case> {
         Claim::PreVoteSound => vec![pre_vote_sound()],
         Claim::PreVoteSilent => vec![pre_vote_silent()],
         Claim::LeaderIsVoter => vec![leader_is_voter()],
-        Claim::PromiseKept => vec![promise_kept(), promise_kept_at_restart()],
+        Claim::PromiseKept => {
+            vec![promise_kept(), promise_kept_at_restart(), promise_kept_without_leader()]
+        }
         Claim::EntryIdentity => vec![entry_identity()],
         Claim::LeaderAppendOnly => vec![leader_append_only()],
         Claim::LogMatching => vec![logs_match()],

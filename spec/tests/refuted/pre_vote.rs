@@ -5,6 +5,7 @@ use quorate_spec::{Duration, Instant, Moment, Node, Protocol, Refusal, Rules, So
 
 use super::{Case, broken_rules, follower, from, with_and_without};
 use crate::common::*;
+use crate::failover::{lost, timed_heartbeat};
 
 broken_rules! {
     CountsAnyRound: counts_pre_vote(_a: (Term, Instant), _b: (Term, Instant)) -> Result<(), Refusal>
@@ -13,6 +14,8 @@ broken_rules! {
     RestartsWithoutPromise: promise_on_restart(_now: Instant, _e: Duration) -> Instant = Instant(0);
     PreVotePromises: promise_on_pre_vote(_promised: Instant, now: Instant, e: Duration) -> Instant
         = now.after(e);
+    LossEndsLease: promise_on_leader_lost(_promised: Instant, _leased: Instant, now: Instant) -> Instant
+        = now;
 }
 
 pub(crate) fn pre_vote_sound() -> Case {
@@ -29,6 +32,11 @@ pub(crate) fn promise_kept() -> Case {
     let mut server = follower(1, &[]);
     server.hear_leader(2, 1);
     with_and_without(ForgetsPromise, &server, &[from(3, 5, vote(false))])
+}
+
+/// Rule L14.
+pub(crate) fn promise_kept_without_leader() -> Case {
+    with_and_without(LossEndsLease, &follower(1, &[]), &[timed_heartbeat(), lost(2, 1)])
 }
 
 /// Bug F8.

@@ -98,7 +98,8 @@ fn input(change: &Change, news: &mut Vec<String>) {
         | Input::TransferLeadership(_)
         | Input::Read(_)
         | Input::ReceiveWithoutSnapshot(_)
-        | Input::SendSnapshot { .. } => {}
+        | Input::SendSnapshot { .. }
+        | Input::LeaderLost { .. } => {}
     }
 }
 
@@ -364,6 +365,9 @@ fn lease_and_promise(change: &Change, news: &mut Vec<String>) {
     match (promise(old), promise(new)) {
         (was, Some(until)) if was != Some(until) => {
             news.push(format!("promises not to vote until {until}"));
+        }
+        (Some(_), None) if matches!(change.input(), Some(Input::LeaderLost { .. })) => {
+            news.push("ends its promise early".into());
         }
         (Some(_), None) if old.now == new.now => news.push("forgets its promise".into()),
         (Some(until), None) => news.push(format!("ends its promise at {until}")),

@@ -52,6 +52,11 @@ const EVENTS: &[(&str, &str)] = &[
     ("ChangeReloaded", "a server has restarted from a snapshot that has a change of voters"),
     ("SecondReadRound", "a read has come too late for the first round of confirmation"),
     ("ReadAfterLease", "a read waits at a leader whose lease has expired"),
+    ("WinsEarly", "a rival wins before the promises to the first leader would have ended"),
+    (
+        "LossDuringLease",
+        "a follower believes that its leader is gone, while that leader holds a lease",
+    ),
 ];
 
 /// The sentence on a run that reaches this witness. A user's own witness has only its name.

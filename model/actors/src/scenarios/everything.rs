@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use quorate_spec::{Duration, Term};
+use quorate_spec::{Duration, Params, Term};
 
 use super::changes::{name_of, with_each_change};
 use super::{ANY_NUMBER, COARSE, PLAIN, group};
@@ -23,6 +23,8 @@ const EVERYTHING: Scenario = Scenario {
 /// The clocks stop after one election timeout.
 const LEASE: Scenario = Scenario { params: COARSE, tick: Duration(2), ticks: 3, ..EVERYTHING };
 
+const WITHOUT_LEASE: Params = Params { lease: None, ..COARSE };
+
 /// Three voters become five. There are two rivals, and the second leader sends no entries.
 const FIVE: Scenario = Scenario {
     name: "everything-five",
@@ -39,7 +41,7 @@ const FIVE: Scenario = Scenario {
 const REMOVE: Scenario = Scenario { new_voters: Some(group(&[0])), ..EVERYTHING };
 
 /// Each adds one feature.
-const FURTHER: [Scenario; 7] = [
+const FURTHER: [Scenario; 9] = [
     Scenario {
         name: "everything-handover",
         witnesses: &["HandoverMeetsVote", "ChangeCompleted"],
@@ -85,6 +87,20 @@ const FURTHER: [Scenario; 7] = [
         new_learners: group(&[1]),
         has_slow_disks: true,
         ..REMOVE
+    },
+    Scenario {
+        name: "everything-failover",
+        witnesses: &["WinsEarly", "RivalOfHeardLeader"],
+        loses_leaders: true,
+        params: WITHOUT_LEASE,
+        ..LEASE
+    },
+    Scenario {
+        name: "everything-misled",
+        witnesses: &["LossDuringLease", "RivalDuringLease"],
+        loses_leaders: true,
+        other_params: Some((group(&[2]), WITHOUT_LEASE)),
+        ..LEASE
     },
 ];
 

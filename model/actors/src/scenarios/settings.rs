@@ -52,6 +52,28 @@ pub(super) const MIXED: Scenario = Scenario {
     ..PLAIN
 };
 
+/// Any follower believes at any time that its leader is gone. A rival may then win before a promise has ended.
+pub(super) const FAILOVER: Scenario = Scenario {
+    name: "failover",
+    witnesses: &["WinsEarly", "RivalOfHeardLeader", "RestartedVoter"],
+    loses_leaders: true,
+    params: Params { lease: None, ..COARSE },
+    tick: Duration(2),
+    ticks: 3,
+    max_pre_candidates: Some(1),
+    last_sending_term: Some(Term(1)),
+    ..PROMISE
+};
+
+/// The same belief while the leader holds a lease. n2 has none itself, and must still keep its promise.
+pub(super) const MISLED: Scenario = Scenario {
+    name: "misled",
+    witnesses: &["LossDuringLease", "RivalDuringLease", "LeaderChanged"],
+    params: COARSE,
+    other_params: Some((group(&[2]), FAILOVER.params)),
+    ..FAILOVER
+};
+
 /// Three voters become one, and a command arrives. The leader has room for only one uncommitted command,
 /// and for one unacknowledged request with entries to each follower.
 pub(super) const NARROW: Scenario = Scenario {

@@ -160,6 +160,7 @@ impl StepKind {
             Timer::GiveUp(_) => "GiveUp",
             Timer::SendSnapshot(_) => "SendSnapshot",
             Timer::ReportLoss(_) => "ReportLoss",
+            Timer::LoseLeader => "LoseLeader",
         })
     }
 }

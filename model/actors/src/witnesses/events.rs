@@ -7,6 +7,7 @@ use quorate_spec::{Body, Index, Kind, Role, Term};
 
 use super::{Delivery, Witness, deliveries, is_candidate, newest_voters};
 use crate::properties::{could_win, has_lease, lags, newest_commit, pairs, rivals, term};
+use crate::scenarios::START;
 use crate::{Group, RaftModel, Server, State, servers_of};
 
 /// No verdict `holds` depends on these.
@@ -41,6 +42,8 @@ pub(super) const ALL: &[Witness] = &[
     ("ChangeReloaded", change_reloaded),
     ("SecondReadRound", second_read_round),
     ("ReadAfterLease", read_after_lease),
+    ("WinsEarly", wins_early),
+    ("LossDuringLease", loss_during_lease),
 ];
 
 /// Two servers with different voters could each win an election.
@@ -282,6 +285,24 @@ fn has_half_of_the_votes(server: &Server) -> bool {
 }
 
 /// Only a restart makes a server forget a commit.
+/// A server leads a later term, although no clock has reached the end of the promises to the first leader.
+fn wins_early(model: &RaftModel, state: &State) -> bool {
+    is_early(model, state) && servers_of(state).any(|s| s.node.is_leader() && term(s) > Term(1))
+}
+
+/// A voter believes that its leader is gone, while that leader holds a lease.
+fn loss_during_lease(model: &RaftModel, state: &State) -> bool {
+    let mut followers = rivals(state).filter(|(holder, _)| has_lease(holder)).map(|(_, it)| it);
+    let doubts = |s: &Server| s.past.heard.is_none() && s.past.led.is_empty() && term(s) == Term(1);
+    is_early(model, state) && followers.any(doubts)
+}
+
+/// Whether less than an election timeout has passed on each clock since all servers heard the first leader.
+fn is_early(model: &RaftModel, state: &State) -> bool {
+    let end = START.after(model.cfg.params.election_timeout);
+    model.cfg.led && model.cfg.ticks > 0 && servers_of(state).all(|s| s.now < end)
+}
+
 fn has_restarted(server: &Server) -> bool {
     lags(server, server)
 }

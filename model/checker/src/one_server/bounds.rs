@@ -65,10 +65,13 @@ pub(super) enum Inputs {
     Strays,
     /// What concerns lost snapshots and durable stores.
     Repairs,
+    /// The driver believes that a leader is gone. A leader's requests have a time or none, whatever the
+    /// server's own lease.
+    Losses,
 }
 
 impl Inputs {
-    pub(super) const ALL: [(Inputs, &'static str); 23] = [
+    pub(super) const ALL: [(Inputs, &'static str); 24] = [
         (Inputs::Timers, "timers"),
         (Inputs::Time, "passing time"),
         (Inputs::VoteRequests, "requests for votes"),
@@ -92,6 +95,7 @@ impl Inputs {
         (Inputs::Crashes, "crashes"),
         (Inputs::Strays, "messages for other servers"),
         (Inputs::Repairs, "lost snapshots and known commits"),
+        (Inputs::Losses, "true and false news that a leader is gone"),
     ];
 
     /// All groups, without their names.
@@ -176,6 +180,11 @@ impl OneServerCheck {
     #[must_use]
     pub fn has_repairs(&self) -> bool {
         self.inputs.contains(Inputs::Repairs)
+    }
+
+    /// Whether the server gets the news that a leader is gone.
+    pub(super) fn has_losses(&self) -> bool {
+        self.inputs.contains(Inputs::Losses)
     }
 
     /// The settings of the server. A node accepts them.

@@ -65,7 +65,7 @@ const RANDOM: OneServerCheck = OneServerCheck {
 const FIRST: &[OneServerCheck] = &[
     OneServerCheck {
         name: "one-server-random",
-        about: "Makes random runs that mix all inputs but lost snapshots and known commits, in random clusters with random settings.",
+        about: "Makes random runs that mix all inputs but lost snapshots, known commits and lost leaders, in random clusters with random settings.",
         runs: 1_200,
         ..RANDOM
     },
@@ -337,7 +337,25 @@ const FIRST: &[OneServerCheck] = &[
     },
     OneServerCheck {
         name: "one-server-random-added",
-        about: "Makes random runs that mix lost snapshots and known commits with all other inputs.",
+        about: "Makes random runs that mix lost snapshots and known commits with the inputs of `one-server-random`.",
+        inputs: Inputs::set(Inputs::GROUPS.split_at(Losses as usize).0),
+        runs: 400,
+        ..RANDOM
+    },
+    OneServerCheck {
+        name: "one-server-failover",
+        about: "Follows leaders with and without a lease tick by tick, restarts, and hears at any time that one is gone.",
+        clusters: WithOthers(2, 2),
+        inputs: Inputs::set(&[Losses, Heartbeats, Timers, Time, Crashes]),
+        last_inputs: Inputs::set(&[VoteRequests]),
+        roles: CAMPAIGNS,
+        wait: 1,
+        keeps_times: true,
+        ..LEADER
+    },
+    OneServerCheck {
+        name: "one-server-random-failover",
+        about: "Makes random runs that mix the news that a leader is gone with all other inputs.",
         inputs: Inputs::set(&Inputs::GROUPS),
         runs: 400,
         ..RANDOM

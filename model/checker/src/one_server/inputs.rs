@@ -131,6 +131,7 @@ impl<'a> Generator<'a> {
             Inputs::Crashes => Action::Crash(choose.between(0, pending) as usize),
             Inputs::Repairs => self.repair(choose)?,
             Inputs::Strays => self.stray(choose)?,
+            Inputs::Losses => self.loss(choose)?,
         };
 
         // The step is judged, but a search does not go on from it. The server ignores the message, or
@@ -159,6 +160,13 @@ impl<'a> Generator<'a> {
             envelope.to = NOBODY;
         }
         Some(stray)
+    }
+
+    /// The news that any server is gone, as the leader of any term.
+    fn loss(&self, choose: &mut Choices) -> Option<Action> {
+        let leader = if choose.flag() { ME } else { self.sender(choose)? };
+        let term = self.term(0, choose)?;
+        Some(Action::Step(Input::LeaderLost { leader, term }))
     }
 
     fn sender(&self, choose: &mut Choices) -> Option<NodeId> {
@@ -206,8 +214,10 @@ impl<'a> Generator<'a> {
     }
 
     /// The stamp of a leader's request.
-    fn stamp(&self, choose: &Choices) -> Stamp {
-        let sent = self.model.check.lease.then(|| Instant(self.foreign(choose, 1)));
+    fn stamp(&self, choose: &mut Choices) -> Stamp {
+        let check = &self.model.check;
+        let has_lease = if check.has_losses() { choose.flag() } else { check.lease };
+        let sent = has_lease.then(|| Instant(self.foreign(choose, 1)));
         Stamp { round: self.foreign(choose, 2) % (2 * FAR), sent }
     }
 

@@ -219,6 +219,10 @@ impl Shift {
                 *entry = EntryId { term: self.term(entry.term), index: self.index(entry.index) };
                 *term = self.term(*term);
             }
+            Input::LeaderLost { leader, term } => {
+                *leader = self.id(*leader);
+                *term = self.term(*term);
+            }
             Input::TransferLeadership(to) => *to = self.id(*to),
             Input::Tick | Input::Propose { .. } | Input::Campaign | Input::Read(_) => {}
         }

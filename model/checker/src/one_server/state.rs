@@ -129,6 +129,10 @@ impl Model {
             node.forget_election_timer(NOW);
         }
 
+        if !self.check.has_losses() {
+            node.forget_leased_part();
+        }
+
         node.rename_round(ROUND);
         node.renumber_rounds();
         node.renumber_writes();

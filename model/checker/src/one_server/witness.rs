@@ -3,11 +3,12 @@
 use quorate_spec::{Body, Input, Kind};
 
 use super::duties::ObservedStep;
+use super::state::NOW;
 
 /// Whether something happens in a step.
 type Happens = fn(&ObservedStep) -> bool;
 
-const WITNESSES: [(&str, Happens); 19] = [
+const WITNESSES: [(&str, Happens); 21] = [
     ("grants a vote", |it| it.grants_vote()),
     ("wins an election", |it| it.after.is_leader() && !it.before.is_leader()),
     ("commits as leader", |it| it.before.is_leader() && it.effects.commit.is_some()),
@@ -60,6 +61,13 @@ const WITNESSES: [(&str, Happens); 19] = [
     ("takes entries without its snapshot", |it| {
         matches!(it.input, Input::ReceiveWithoutSnapshot(_)) && it.after.log() != it.before.log()
     }),
+    ("ends its promise when it loses its leader", |it| {
+        it.loses_leader() && it.before.promised_until() > NOW && it.after.promised_until() == NOW
+    }),
+    ("keeps only the leased part of its promise", |it| {
+        let until = it.after.promised_until();
+        it.loses_leader() && NOW < until && until < it.before.promised_until()
+    }),
 ];
 
 /// Lists the inputs. Some check must give each one to its server: generate it in `inputs.rs`, and state its
@@ -91,7 +99,8 @@ inputs!(
     Read,
     Committed,
     ReceiveWithoutSnapshot,
-    SendSnapshot
+    SendSnapshot,
+    LeaderLost
 );
 
 /// A set of things that have happened. Each field has one bit for each entry of its list.

@@ -101,6 +101,7 @@ impl SimulatedCluster {
         let election_timeout = lease.unwrap_or(self.protocol.params.election_timeout);
         let params = Params { election_timeout, ..self.protocol.params };
         server.node.rebase(&params, self.clock(me), PRESENT);
+        server.node.forget_leased_part();
 
         for (to, message) in server.gate.items_mut() {
             self.rebase(message, me, *to);

@@ -163,7 +163,10 @@ fn input_words(input: &Input) -> String {
         Input::TransferLeadership(to) => format!("is asked to transfer its leadership to n{to}"),
         Input::Read(token) => format!("is asked for a read, {token}"),
         Input::Tick | Input::Persisted(_) => "looks at its timers and its disk".to_owned(),
-        Input::Committed { .. } | Input::ReceiveWithoutSnapshot(_) | Input::SendSnapshot { .. } => {
+        Input::Committed { .. }
+        | Input::ReceiveWithoutSnapshot(_)
+        | Input::SendSnapshot { .. }
+        | Input::LeaderLost { .. } => {
             format!("takes a step in which {}", narrate::input(input))
         }
     }

@@ -151,6 +151,18 @@ macro_rules! repair {
     };
 }
 
+/// A rule for the loss of a leader. No slice has that input, so planted bugs break these rules instead of mutants.
+macro_rules! failover {
+    ($name:ident($($arg:ident: $type:ty),*) -> $result:ty) => {
+        fn $name(&self $(, $arg: $type)*) -> $result {
+            match &self.own {
+                Some(own) => ask!(self, own.$name($($arg),*)),
+                None => Sound.$name($($arg),*),
+            }
+        }
+    };
+}
+
 /// The table of guards. Each row begins with the guard's signature, as in the specification, and
 /// says which outcomes count as granted, for coverage. Below it stands what each mutant does
 /// instead. A mutant with a condition keeps the sound rule wherever the condition is false.
@@ -191,6 +203,8 @@ macro_rules! guards {
             repair!(says_without_snapshot(body: &Body) -> Body);
             repair!(replaces_lost_snapshot(log: &Log, last: EntryId) -> bool);
             repair!(may_apply_for_peer(log: &Log, lost: EntryId) -> bool);
+            failover!(lease_may_rest_on(sent: Option<Instant>) -> bool);
+            failover!(promise_on_leader_lost(promised: Instant, leased: Instant, now: Instant) -> Instant);
 
             $(fn $name(&self $(, $arg: $type)*) -> $result {
                 let $out = match self.mutation {

@@ -38,6 +38,9 @@ impl SpecFunction {
     /// The function that decides whether a lease is still valid.
     pub const LEASE_READ: SpecFunction = place("spec/src/read_view.rs", "lease_read");
 
+    /// The function that handles the loss of a leader.
+    pub const LEADER_LOST: SpecFunction = place("spec/src/transition/failover.rs", "leader_lost");
+
     /// The function of a guard.
     #[must_use]
     pub fn of_guard(guard: Guard) -> SpecFunction {
@@ -166,7 +169,7 @@ pub struct Refuser {
 }
 
 /// The functions that refuse without a guard, for [`SpecFunction::all`].
-const REFUSING: [SpecFunction; 15] = [
+const REFUSING: [SpecFunction; 16] = [
     place(TERM, "promise_permits"),
     place(TERM, "receive"),
     place(ELECTION, "may_campaign"),
@@ -182,6 +185,7 @@ const REFUSING: [SpecFunction; 15] = [
     place(READ, "read"),
     place("spec/src/configuration.rs", "is_possible"),
     SpecFunction::LEASE_READ,
+    SpecFunction::LEADER_LOST,
 ];
 
 impl Refuser {

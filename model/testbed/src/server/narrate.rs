@@ -114,6 +114,9 @@ pub fn input(input: &Input) -> String {
         Input::SendSnapshot { to, index } => {
             format!("the driver has a snapshot up to entry {index} for n{to}")
         }
+        Input::LeaderLost { leader, term } => {
+            format!("the driver believes that n{leader}, the leader of term {term}, is gone")
+        }
     }
 }
 

@@ -62,6 +62,10 @@ const SENTENCES: &[(Broken, &str)] = &[
         "Only a candidate whose vote is still for itself becomes leader, and a restart ends every campaign and leadership.",
     ),
     ("lease_end", "A lease ends at most its length after a request that a quorum has answered."),
+    (
+        "lease_may_rest_on",
+        "A server that answers a request with a time keeps its whole promise, even if it loses its leader.",
+    ),
     ("lease_start", "A request carries no later time than the time at which it was made."),
     (
         "lease_survives",
@@ -91,9 +95,16 @@ const SENTENCES: &[(Broken, &str)] = &[
         "promise_on_contact",
         "A server that answers a leader promises not to vote for a whole election timeout.",
     ),
+    (
+        "promise_on_leader_lost",
+        "A server that believes its leader to be gone keeps its promise while a lease may rest on it.",
+    ),
     ("promise_on_pre_vote", "A request for a pre-vote changes no promise."),
     ("promise_on_restart", "A restarted server promises not to vote for a whole election timeout."),
-    ("promise_on_term_change", "Nothing shortens a promise, not even a new term."),
+    (
+        "promise_on_term_change",
+        "Only the loss of the leader shortens a promise. A new term does not.",
+    ),
     (
         "promise_permits_campaign",
         "A server campaigns only after its promise has ended, or in a handover.",

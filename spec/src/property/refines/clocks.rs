@@ -3,7 +3,8 @@
 //!
 //! The machine knows when a promise began, and the code knows when it ends. These checks keep
 //! `promised_until` at or after the machine's `release(n, promise(n))`. Without stickiness, a promise
-//! has the length 0 and forbids nothing.
+//! has the length 0 and forbids nothing. They keep `leased_until` at or after the end of a promise that
+//! began with any timed request that the server has answered, so `lose_leader` may go back that far.
 
 use super::{Broken, polls, require};
 use crate::effects::{Effects, Input, Outgoing};
@@ -16,8 +17,8 @@ use crate::read_view::ReadView;
 use crate::role::Role;
 use crate::types::{Instant, NodeId};
 
-/// The guards about time of the steps `raise_term`, `vote`, `campaign`, `take_over`, `hear` and
-/// `hand_over`.
+/// The guards about time of the steps `raise_term`, `vote`, `campaign`, `take_over`, `hear`,
+/// `lose_leader` and `hand_over`.
 pub(super) fn refines(
     params: &Params,
     now: Instant,
@@ -27,7 +28,9 @@ pub(super) fn refines(
     effects: &Effects,
 ) -> Result<(), Broken> {
     let received = input.received();
-    require("promise_on_term_change", promise_kept(before, after))?;
+    let is_loss = matches!(input, Input::LeaderLost { .. });
+    let keeps = if is_loss { "promise_on_leader_lost" } else { "promise_on_term_change" };
+    require(keeps, promise_kept(before, Some(input), after))?;
     votes(!params.stickiness || now >= before.promised_until(), before, received, after)?;
 
     let same_term = before.current_term() == after.current_term();
@@ -38,7 +41,9 @@ pub(super) fn refines(
         let kind = sent.message.body.kind();
         if matches!(kind, Kind::AppendAccepted | Kind::AppendConflict) {
             require("confirms", received.is_some_and(|request| answers(sent, request)))?;
-            require("promise_on_contact", promises(params, now, after))?;
+            require("promise_on_contact", lasts(params, now, after.promised_until()))?;
+            let is_timed = sent.message.stamp.sent.is_some();
+            require("lease_may_rest_on", !is_timed || lasts(params, now, after.leased_until()))?;
         }
 
         // A leader that is removed hands over in the step in which it steps down.
@@ -84,9 +89,9 @@ fn answers(reply: &Outgoing, request: &Envelope) -> bool {
         && sent <= asked.stamp.sent
 }
 
-/// Whether the server's promise lasts for an election timeout from now.
-pub(super) fn promises(params: &Params, now: Instant, node: &Node) -> bool {
-    !params.stickiness || node.promised_until() >= now.after(params.election_timeout)
+/// Whether a promise with this end lasts for an election timeout from now.
+pub(super) fn lasts(params: &Params, now: Instant, until: Instant) -> bool {
+    !params.stickiness || until >= now.after(params.election_timeout)
 }
 
 fn is_heir(node: &Node) -> bool {

@@ -59,5 +59,6 @@ fn saved_timer(timer: Timer) -> Value {
         Timer::GiveUp(peer) => towards("give_up", peer),
         Timer::SendSnapshot(peer) => towards("send_snapshot", peer),
         Timer::ReportLoss(peer) => towards("report_loss", peer),
+        Timer::LoseLeader => plain("lose_leader"),
     }
 }

@@ -43,6 +43,8 @@ pub const OUTLINE_READERS: &[&str] = &[
     "LeaderLostEntry",
     "ChangeAwaitsVoter",
     "LeaderLostChange",
+    "WinsEarly",
+    "LossDuringLease",
 ];
 
 /// The other witnesses that read no message.

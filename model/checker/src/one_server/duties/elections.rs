@@ -29,6 +29,10 @@ fn changes_role_and_term(step: &ObservedStep, breaches: &mut Breaches) {
         let mut duty = breaches.duty(CLAIM, "does not follow a leader or a higher term");
         duty.equal("term", term, adopted.map_or(old_term, |message| message.term));
         duty.equal("role", after.role(), &Role::Follower { leader: leader.map(|(from, _)| from) });
+    } else if step.loses_leader() {
+        let mut duty = breaches.duty(CLAIM, "does not give up a leader that is gone");
+        duty.equal("term", term, old_term);
+        duty.equal("role", after.role(), &Role::Follower { leader: None });
     } else if is_told_to_campaign(step) {
         let does = "does not campaign when its leader hands over";
         let mut duty = breaches.duty(Claim::TransferProgress, does);

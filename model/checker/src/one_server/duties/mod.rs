@@ -28,7 +28,7 @@ mod timers;
 use quorate_spec::small::Set;
 use quorate_spec::{
     AppendOutcome, Body, Configuration, Effects, Input, Message, Node, NodeId, Params, Protocol,
-    Rules,
+    Role, Rules,
 };
 
 pub(super) use polls::{NotingRoom, ObservedPoll, in_poll};
@@ -93,6 +93,13 @@ impl ObservedStep<'_> {
             matches!(body, Body::AppendEntries { .. } | Body::InstallSnapshot { .. })
                 && (*term > current || (*term == current && !self.before.is_leader()))
         })
+    }
+
+    /// Whether the driver believes that the very leader is gone that the server follows.
+    pub(super) fn loses_leader(&self) -> bool {
+        let Input::LeaderLost { leader, term } = *self.input else { return false };
+        *self.before.role() == Role::Follower { leader: Some(leader) }
+            && self.before.current_term() == term
     }
 
     /// The answer that this peer gives the leader of its term.

@@ -3,7 +3,10 @@
 //! | timer | is set by | to |
 //! |---|---|---|
 //! | election | a start, a leader's request, a granted vote, a new campaign, stepping down, its own end | `E` and a random part |
+//! | | the loss of its leader | its turn after the promise, if that is sooner |
 //! | promise | a start, a leader's request | `E` |
+//! | | the loss of its leader | the end of its leased part |
+//! | its leased part | a start, a leader's request with a time | the whole promise |
 //! | a peer's contact | its vote, its answer in this term | now |
 //! | a peer's promise | its answer to a request of this term | the time of that request |
 //! | a peer's heartbeat | a request to it | one interval |
@@ -14,6 +17,7 @@
 //! | a request for a vote or a read | that request | one interval |
 
 use quorate_spec::property::Claim;
+use quorate_spec::property::membership::may_lead;
 use quorate_spec::role::{Leadership, Pace, Progress};
 use quorate_spec::{
     AppendOutcome, Duration, Input, Instant, Node, NodeId, Params, Protocol, Role, Rules,
@@ -35,12 +39,17 @@ pub(in crate::one_server) fn at_start(params: &Params, draw: u64, node: &Node) -
     let mut breaches = Breaches::at(NOW);
     let mut duty = breaches.duty(Claim::ElectionProgress, "starts with wrong timers");
     duty.equal("end of the promise", node.promised_until(), NOW.after(params.election_timeout));
+    duty.equal("end of its leased part", node.leased_until(), node.promised_until());
     duty.equal("election deadline", node.election_deadline(), timeout(params, draw));
     breaches
 }
 
 pub(super) fn in_step(step: &ObservedStep, breaches: &mut Breaches) {
-    promise_and_election_timer(step, breaches);
+    if step.loses_leader() {
+        without_its_leader(step, breaches);
+    } else {
+        promise_and_election_timer(step, breaches);
+    }
     request_times(step, breaches);
     write_deadlines(step, breaches);
 
@@ -61,6 +70,12 @@ fn promise_and_election_timer(step: &ObservedStep, breaches: &mut Breaches) {
     let mut duty = breaches.duty(Claim::PromiseKept, does);
     duty.equal("end of the promise", after.promised_until(), promise);
 
+    let is_timed = step.leader_request().is_some_and(|(_, request)| request.stamp.sent.is_some());
+    let leased = if is_timed { promise } else { before.leased_until() };
+    let does = "moves the leased part of its promise, other than after a request with a time";
+    let mut duty = breaches.duty(Claim::PromiseKept, does);
+    duty.equal("end of the leased part", after.leased_until(), leased);
+
     let fires = *input == Input::Tick && before.election_deadline() <= NOW;
     let restarts = hears || fires || before.is_leader() || step.grants_vote() || step.campaigns();
     let (deadline, does) = if restarts {
@@ -72,6 +87,25 @@ fn promise_and_election_timer(step: &ObservedStep, breaches: &mut Breaches) {
         let mut duty = breaches.duty(Claim::ElectionProgress, does);
         duty.equal("election deadline", after.election_deadline(), deadline);
     }
+}
+
+fn without_its_leader(step: &ObservedStep, breaches: &mut Breaches) {
+    let ObservedStep { params, before, after, .. } = *step;
+    let free_at = before.leased_until().max(NOW);
+    let does = "does not keep exactly the leased part of its promise when it loses its leader";
+    let mut duty = breaches.duty(Claim::PromiseKept, does);
+    duty.equal("end of the promise", after.promised_until().max(NOW), free_at);
+
+    let voters = before.log().configuration().all_voters();
+    let earlier = voters.filter(|id| Some(*id) != before.leader() && *id < before.id()).count();
+    let tenths = 1 + 6 * earlier as u64;
+    let turn = free_at.after(Duration(params.heartbeat_interval.0 / 10 * tenths));
+
+    let old = before.election_deadline();
+    let deadline = if may_lead(before) { old.min(turn) } else { old };
+    let does = "does not campaign at its turn when it loses its leader";
+    let mut duty = breaches.duty(Claim::ElectionProgress, does);
+    duty.equal("election deadline", after.election_deadline(), deadline);
 }
 
 /// Only a poll sets the time of a request for a vote or a read.
