@@ -131,7 +131,7 @@ impl Handle {
     /// # Errors
     /// The error of the last attempt.
     pub async fn open_session_until(&self, deadline: Instant) -> Result<Session, ProposeError> {
-        retry(on_runtime_clock(deadline), || self.open_session()).await
+        retry(self, on_runtime_clock(deadline), || self.open_session()).await
     }
 
     /// Makes one attempt at an entry of any length. A long entry is logged in [pieces], and continues where the

@@ -275,7 +275,7 @@ impl Numbered<'_> {
             }
         }
 
-        retry(deadline, || self.attempt(handle)).await
+        retry(handle, deadline, || self.attempt(handle)).await
     }
 
     pub(super) fn open_attempts(&self) -> usize {

@@ -119,7 +119,7 @@ impl SessionPool {
             return Ok(session);
         }
 
-        let session = Arc::new(retry(None, || node.open_session()).await?);
+        let session = Arc::new(retry(node, None, || node.open_session()).await?);
         lock(&self.sessions).push_front(Arc::clone(&session));
         Ok(session)
     }

@@ -32,8 +32,8 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Effects, Index, Input, Instant, Node, Protocol, WriteId};
-use tokio::sync::{mpsc, watch};
+use quorate_spec::{Effects, Index, Input, Instant, Node, NodeId, Protocol, WriteId};
+use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::Sleep;
 use tracing::{error, info};
 
@@ -102,6 +102,8 @@ pub(crate) struct Inputs {
     pub(crate) control: mpsc::Receiver<Control>,
     pub(crate) progress: watch::Receiver<WriteProgress>,
     pub(crate) packets: Inbox<Packet>,
+    /// The peers whose process the transport believes to be gone.
+    pub(crate) lost_peers: broadcast::Receiver<NodeId>,
     pub(crate) proposals: mpsc::Receiver<Proposal>,
     pub(crate) readers: mpsc::Receiver<WaitingReader>,
     /// Snapshots taken by the local state machine.
@@ -140,6 +142,7 @@ enum DriverEvent {
     Written(WriteProgress),
     Deadline,
     Packet(Packet),
+    PeerLost(NodeId),
     Proposals,
     Reads,
     Snapshot(TakenSnapshot),
@@ -228,6 +231,8 @@ impl<H: NodeHost> Driver<H> {
             () = timer => DriverEvent::Deadline,
             Some(fetched) = self.fetches.next() => DriverEvent::Fetched(fetched),
             Some(packet) = inputs.packets.recv() => DriverEvent::Packet(packet),
+            // Must come after the packets: a lost leader's last request would renew the promise.
+            Ok(peer) = inputs.lost_peers.recv() => DriverEvent::PeerLost(peer),
             1.. = inputs.proposals.recv_many(&mut inputs.taken_proposals, most_proposals),
                 if takes_proposals => DriverEvent::Proposals,
             1.. = inputs.readers.recv_many(&mut inputs.taken_reads, most_reads) => DriverEvent::Reads,
@@ -246,6 +251,7 @@ impl<H: NodeHost> Driver<H> {
             DriverEvent::Written(progress) => self.written(progress),
             DriverEvent::Deadline => self.tick(),
             DriverEvent::Packet(packet) => self.receive(packet),
+            DriverEvent::PeerLost(peer) => self.peer_lost(peer),
             DriverEvent::Proposals => self.propose(),
             // `after_event` starts the reads.
             DriverEvent::Reads => Ok(()),

@@ -1,6 +1,7 @@
-//! Passes the packets of peers to the protocol.
+//! Passes the packets of peers to the protocol, and the news that a peer is gone.
 
-use quorate_spec::{Body, Envelope, Input};
+use quorate_spec::{Body, Envelope, Input, NodeId};
+use tracing::info;
 
 use super::Driver;
 use super::snapshots::SnapshotEvent;
@@ -34,6 +35,16 @@ impl<H: NodeHost> Driver<H> {
             self.tell_snapshots_of(SnapshotEvent::Arrived(state.last), Ok(&state))?;
         }
         Ok(())
+    }
+
+    pub(super) fn peer_lost(&mut self, peer: NodeId) -> Result<(), StopReason> {
+        if self.node.leader() != Some(peer) {
+            return Ok(());
+        }
+
+        let term = self.node.current_term();
+        info!(leader = %peer, %term, "the leader's process is gone");
+        self.step(Input::LeaderLost { leader: peer, term }, ContentSource::Protocol)
     }
 
     /// Whether the protocol may get this packet.

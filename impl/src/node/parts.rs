@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_spec::{Effects, EntryId, Instant, Moment, Node, Protocol, ReadView, Sound};
 use quorate_sync::Published;
-use tokio::sync::mpsc;
+use tokio::sync::{broadcast, mpsc};
 
 use super::builder::Builder;
 use super::client_ends::{ClientEnds, MachineEnds};
@@ -186,6 +186,7 @@ impl NodeParts {
             control: requests,
             progress: self.storage.progress(),
             packets,
+            lost_peers: self.transport.lost_peers().unwrap_or_else(|| broadcast::channel(1).1),
             proposals,
             readers,
             snapshots,

@@ -26,7 +26,7 @@ type Found = Result<Vec<SocketAddr>, String>;
 type LookUp = fn(String) -> Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
 /// The outcome of one attempt, and the address that it was made for.
-pub(crate) type Dialed = (String, Result<TcpStream, String>);
+pub(crate) type Dialed = (String, io::Result<TcpStream>);
 
 /// Remembers the look-ups of one peer's names.
 pub(crate) struct Dialer {
@@ -90,7 +90,7 @@ impl Dialer {
             Ok(found) => found,
             Err(error) => {
                 // Nobody listens once another attempt has succeeded.
-                let _ = report.send((name, Err(error)));
+                let _ = report.send((name, Err(io::Error::other(error))));
                 return false;
             }
         };
@@ -156,8 +156,8 @@ async fn connect(
     report: mpsc::UnboundedSender<Dialed>,
 ) -> bool {
     let outcome = match timeout(patience, TcpStream::connect(address)).await {
-        Ok(connected) => connected.map_err(|error| error.to_string()),
-        Err(_) => Err("no answer".to_owned()),
+        Ok(connected) => connected,
+        Err(_) => Err(io::Error::other("no answer")),
     };
     let is_connected = outcome.is_ok();
     let _ = report.send((name, outcome));

@@ -1,5 +1,6 @@
 //! Opens a connection to another node, and checks that the right node answers.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use quorate_spec::NodeId;
@@ -38,7 +39,9 @@ pub(crate) async fn open(
 
     let mut attempts = peer.dialer.dial(addresses.clone());
     let mut faults = Vec::new();
+    let mut is_vacant = true;
     while let Some((address, dialed)) = attempts.next().await {
+        is_vacant &= dialed.as_ref().is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused);
         let greeted = match dialed {
             Ok(stream) => {
                 note_ends(shared, peer, &stream);
@@ -50,7 +53,9 @@ pub(crate) async fn open(
                     .await
                     .unwrap_or(Err(Fault::Slow))
             }
-            Err(error) => Err(Fault::Unreachable { address: address.clone(), error }),
+            Err(error) => {
+                Err(Fault::Unreachable { address: address.clone(), error: error.to_string() })
+            }
         };
         if is_first {
             let outcome = greeted.as_ref().map(drop);
@@ -60,6 +65,9 @@ pub(crate) async fn open(
         match greeted {
             Ok(link) => {
                 peer.set_address(address);
+                if is_first {
+                    peer.process.has_answered(shared, link.incarnation);
+                }
                 return Ok(link);
             }
             Err(fault) => faults.push((address, fault)),
@@ -73,6 +81,9 @@ pub(crate) async fn open(
     });
     let (address, fault) = most_telling.ok_or(Fault::Closed)?;
     peer.set_address(address);
+    if is_first {
+        peer.process.has_not_answered(shared, is_vacant).await;
+    }
     Err(fault)
 }
 

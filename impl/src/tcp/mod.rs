@@ -50,6 +50,7 @@ mod link;
 mod log_limit;
 mod operator;
 mod peer;
+mod peer_process;
 pub(crate) mod peer_verification;
 pub mod pem;
 mod pem_blocks;

@@ -24,6 +24,7 @@ use super::greeting::Purpose;
 use super::introductions::Introducer;
 use super::link::{self, PeerConnection};
 use super::log_limit::Reminder;
+use super::peer_process::PeerProcess;
 use super::peer_verification::disowned;
 use super::queue::SendQueue;
 use super::shared::TransportState;
@@ -44,6 +45,7 @@ pub(crate) struct Peer {
     /// The address of the connection, or the most promising one if there is no connection.
     address: Mutex<String>,
     pub(crate) dialer: Arc<Dialer>,
+    pub(crate) process: PeerProcess,
     packets: SendQueue<Packet>,
     pub(crate) letters: SendQueue<Payload>,
     pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
@@ -67,6 +69,7 @@ impl Peer {
             id,
             address: Mutex::new(address),
             dialer: Dialer::new(shared.limits.connect_patience),
+            process: PeerProcess::new(id),
             packets: SendQueue::new(&shared.limits),
             letters: SendQueue::new(&shared.limits),
             snapshot,
@@ -197,6 +200,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
     let mut last_process = None;
     loop {
         let since = Instant::now();
+        let mut lasted = Duration::ZERO;
         let fault = match link::open(shared, peer, Purpose::Messages).await {
             Ok(link) => {
                 // A restart explains why the last connection has ended, and may have cured a full disk.
@@ -209,6 +213,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
                 let fault = use_connection(shared, peer, link).await;
                 count_failure(shared, channel, kind_of_end(shared, since, &fault), &fault);
                 outage = Outage::begin();
+                lasted = since.elapsed();
                 fault
             }
             Err(fault) => fault,
@@ -219,7 +224,11 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
         if since.elapsed() > limits.longest_backoff {
             backoff.reset();
         }
-        tokio::time::sleep(backoff.wait()).await;
+        // The next attempt shows whether the peer is gone, so the connection's time counts as a pause.
+        let pause = backoff.wait().saturating_sub(lasted);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_spec::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, broadcast};
 
 use super::failures::{Channel, Failures};
 use super::fault::Fault;
@@ -52,6 +52,8 @@ pub(crate) struct TransportState {
     pub(crate) noting: Arc<Semaphore>,
     pub(crate) inbox: InboxSender<Packet>,
     pub(crate) letters: InboxSender<(NodeId, Payload)>,
+    /// Names each peer whose process is gone.
+    pub(crate) lost_peers: broadcast::Sender<NodeId>,
     pub(crate) frame_budget: FrameBudget,
     pub(crate) seats: Seats,
     pub(crate) chunks: ChunkStore,

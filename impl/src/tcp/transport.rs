@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_spec::NodeId;
+use quorate_spec::{Configuration, NodeId};
 use thiserror::Error;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, broadcast};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::failures::Failures;
@@ -180,6 +180,7 @@ impl TcpTransport {
             noting: Arc::new(Semaphore::new(1)),
             inbox: packets_in,
             letters: letters_in,
+            lost_peers: broadcast::Sender::new(Configuration::MAX_MEMBERS),
             frame_budget: FrameBudget::new(limits.inbox_bytes),
             seats: Seats::default(),
             chunks,
@@ -261,6 +262,13 @@ impl TcpTransport {
         outages.chain(self.shared.failures.troubles()).collect()
     }
 
+    /// The peers whose process is gone: their connections have ended, and nothing listens at their addresses.
+    /// A firewall that refuses connections looks the same.
+    #[must_use]
+    pub fn gone_peers(&self) -> BTreeSet<NodeId> {
+        self.shared.peers().values().filter(|it| it.process.is_gone()).map(|it| it.id).collect()
+    }
+
     /// Closes all connections and stops listening. Drops everything that was not sent yet.
     pub async fn shutdown(&self) {
         let root = lock(&self.root).take();
@@ -286,6 +294,10 @@ impl Transport for TcpTransport {
 
     fn address_book(&self) -> Option<AddressBook> {
         Some(self.shared.book.clone())
+    }
+
+    fn lost_peers(&self) -> Option<broadcast::Receiver<NodeId>> {
+        Some(self.shared.lost_peers.subscribe())
     }
 
     fn is_congested(&self, to: NodeId) -> bool {

@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use quorate_spec::{Body, Envelope, NodeId};
+use tokio::sync::broadcast;
 
 pub use self::inbox::{Inbox, InboxSender, Level, NotTaken, Weighed, inbox};
 use crate::peers::AddressBook;
@@ -119,6 +120,15 @@ pub trait Transport: Send + Sync + 'static {
     fn watch_connection(&self, with: NodeId) -> Option<Disconnection> {
         let _ = with;
         Some(Box::pin(std::future::pending()))
+    }
+
+    /// Names each peer whose process is gone, after its last packet is in the inbox. If that peer leads, this
+    /// node campaigns without waiting for the election timeout. The node calls this once, at its start.
+    ///
+    /// A false report loses no data, and cuts no lease short. It causes an election only if a majority gets it.
+    /// So report a process that is known to be gone, and no peer that is only silent. The default reports nothing.
+    fn lost_peers(&self) -> Option<broadcast::Receiver<NodeId>> {
+        None
     }
 
     /// The queues and transfers of each peer, for the metrics. The default reports nothing.

@@ -4,6 +4,7 @@ mod certificates;
 mod codec;
 mod conformance;
 mod directories;
+mod failover;
 mod far;
 #[path = "../common/journal.rs"]
 mod journal;

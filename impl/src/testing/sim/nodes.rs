@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_spec::property::TakenStep;
 use quorate_spec::{Body, Effects, Input, Moment, Node, NodeId, Protocol};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, broadcast, mpsc};
 use tokio::time::{Instant, sleep};
 
 use super::boundary::Boundary;
@@ -224,6 +224,17 @@ impl NodeLife {
         until > Instant::now() && !self.world.is_quiet() && self.world.is_live(self.id, self.life)
     }
 
+    /// Reports the leader that the node follows as gone, at random moments until the quiet phase.
+    async fn report_losses(self, reports: broadcast::Sender<NodeId>) {
+        while self.world.is_live(self.id, self.life) && !self.world.is_quiet() {
+            let leader = self.world.handle(self.id).and_then(|(node, _)| node.view().leader);
+            if leader.is_some_and(|id| id != self.id && reports.send(id).is_ok()) {
+                self.world.count("leaders reported as gone");
+            }
+            sleep(self.dice(|dice| dice.millis(5, 200))).await;
+        }
+    }
+
     /// How long a piece of work takes.
     fn takes(&self) -> Duration {
         self.dice(|dice| {
@@ -300,6 +311,16 @@ impl Transport for NodeLife {
 
     fn watch_connection(&self, _: NodeId) -> Option<Disconnection> {
         Some(self.world.network.watch_connection())
+    }
+
+    fn lost_peers(&self) -> Option<broadcast::Receiver<NodeId>> {
+        if !self.world.plan.reports_losses {
+            return None;
+        }
+
+        let (reports, lost) = broadcast::channel(1);
+        tokio::spawn(self.clone().report_losses(reports));
+        Some(lost)
     }
 
     fn address_book(&self) -> Option<AddressBook> {

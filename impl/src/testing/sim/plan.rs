@@ -42,6 +42,8 @@ pub(super) struct Plan {
     pub(super) from_outside: bool,
     /// Whether the nodes scrub their disks.
     pub(super) scrubs: bool,
+    /// Whether each node's transport reports now and then that the leader is gone, which is mostly false.
+    pub(super) reports_losses: bool,
     /// The bytes of each disk. On such disks, snapshots take long, and are due only for lack of room.
     pub(super) disk_size: Option<u64>,
     /// How many log lines to keep.
@@ -87,6 +89,7 @@ impl Plan {
             preferred: |_| Vec::new(),
             from_outside: false,
             scrubs: false,
+            reports_losses: false,
             disk_size: None,
             lines: 0,
         }

@@ -124,6 +124,21 @@ fn eventful(counts: &EventCounts) {
     }
 }
 
+#[test]
+fn true_and_false_news_of_lost_leaders_break_no_claim() {
+    let plan = |seed| Plan { reports_losses: true, ..Plan::random(seed) };
+    if repeats(plan) {
+        return;
+    }
+    let mut counts = EventCounts::default();
+    for seed in 0..RUNS / 9 * scale() {
+        counts.absorb(&holds(&plan(seed), "true_and_false_news_of_lost_leaders_break_no_claim"));
+    }
+    for (what, least) in [("leaders reported as gone", 300), ("reads by a lease", 100)] {
+        assert!(counts.of(what) >= least, "only {} {what}, of at least {least}", counts.of(what));
+    }
+}
+
 fn operated(seed: u64) -> Plan {
     Plan { servers: 6, faults: FaultScenario::Operations, ..Plan::random(seed) }
 }

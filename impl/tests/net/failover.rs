@@ -1,0 +1,188 @@
+//! When the transport reports a peer's process as gone, and that a cluster then waits for no timeout.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quorate::clock::{Clock, MonotonicClock, span};
+use quorate::memory::MemoryDisk;
+use quorate::tcp::{Fault, Security, TcpOptions, TcpTransport};
+use quorate::transport::{Transport, Wire};
+use quorate::{Builder, RunningNode};
+use quorate_spec::{Configuration, Instant, NodeId, Params, Term};
+
+use crate::journal::Journal;
+use crate::proxy::{Proxy, Weather};
+use crate::rig::{Authority, End, eventually, eventually_async, options, pair, soon};
+
+const TWO: NodeId = NodeId(2);
+
+/// No test waits for so long.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_is_gone_until_another_process_answers_at_its_address() {
+    let (one, mut two) = pair().await;
+    let mut lost = one.transport.lost_peers().expect("TCP reports them");
+    one.reaches(&mut two).await;
+    assert!(one.transport.gone_peers().is_empty());
+
+    let listen = two.address();
+    two.transport.shutdown().await;
+    assert_eq!(soon("the loss is reported", lost.recv()).await, Ok(TWO));
+    assert_eq!(one.transport.gone_peers(), [TWO].into());
+
+    let mut two = End::start(TcpOptions { listen, ..options(2, Security::Open) }).await;
+    two.learn(&one);
+    one.reaches(&mut two).await;
+    assert!(one.transport.gone_peers().is_empty());
+    assert!(lost.is_empty(), "the new process may lead already");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_behind_a_proxy_is_reported_once_another_process_answers() {
+    let (one, mut two) = pair().await;
+    let network = Proxy::to(two.address()).await;
+    one.transport.addresses().set(TWO, network.address());
+    eventually("the proxy is in use", || (network.carried() > 0).then_some(())).await;
+    one.reaches(&mut two).await;
+    let mut lost = one.transport.lost_peers().expect("TCP reports them");
+
+    // The same process after a broken connection is no loss.
+    network.turn(Weather::Cut);
+    one.down(TWO, |_| true).await;
+    network.turn(Weather::Fair);
+    one.reaches(&mut two).await;
+    assert!(lost.is_empty());
+
+    let listen = two.address();
+    two.transport.shutdown().await;
+    let two = End::start(TcpOptions { listen, ..options(2, Security::Open) }).await;
+    two.learn(&one);
+    assert_eq!(soon("the loss is reported", lost.recv()).await, Ok(TWO));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_still_sends_is_not_gone_although_its_address_refuses() {
+    let (mut one, mut two) = pair().await;
+    let firewall = Proxy::to(two.address()).await;
+    one.transport.addresses().set(TWO, firewall.address());
+    eventually("the proxy is in use", || (firewall.carried() > 0).then_some(())).await;
+    one.reaches(&mut two).await;
+    two.reaches(&mut one).await;
+    let lost = one.transport.lost_peers().expect("TCP reports them");
+
+    firewall.turn(Weather::Cut);
+    drop(firewall);
+    one.down(TWO, |fault| matches!(fault, Fault::Unreachable { .. })).await;
+    assert!(lost.is_empty() && one.transport.gone_peers().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_at_which_the_peer_has_never_answered_shows_no_loss() {
+    let (one, two) = (End::open(1).await, End::open(2).await);
+    let lost = one.transport.lost_peers().expect("TCP reports them");
+    two.transport.shutdown().await;
+
+    one.learn(&two);
+    one.down(TWO, |fault| matches!(fault, Fault::Unreachable { .. })).await;
+    assert!(lost.is_empty() && one.transport.gone_peers().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_certificate_shows_no_loss() {
+    let (authority, other) = (Authority::new(), Authority::new());
+    let one = End::start(options(1, Security::Tls(authority.vouches(1)))).await;
+    let mut two = End::start(options(2, Security::Tls(authority.vouches(2)))).await;
+    let network = Proxy::to(two.address()).await;
+    two.learn(&one);
+    one.transport.addresses().set(TWO, network.address());
+    one.reaches(&mut two).await;
+    let lost = one.transport.lost_peers().expect("TCP reports them");
+
+    let foreign = End::start(options(2, Security::Tls(other.vouches(2)))).await;
+    network.turn(Weather::Cut);
+    one.down(TWO, |_| true).await;
+    two.transport.shutdown().await;
+    network.lead_to(foreign.address());
+    network.turn(Weather::Fair);
+
+    one.down(TWO, |fault| matches!(fault, Fault::Tls(_))).await;
+    assert!(lost.is_empty() && one.transport.gone_peers().is_empty());
+}
+
+/// The system's clock, which a test can set forward.
+struct SkippingClock {
+    system: MonotonicClock,
+    skipped: AtomicU64,
+}
+
+impl Clock for SkippingClock {
+    fn now(&self) -> Instant {
+        Instant(self.system.now().0 + self.skipped.load(Ordering::SeqCst))
+    }
+
+    fn counts_suspended_time(&self) -> bool {
+        true
+    }
+}
+
+/// Three nodes that n1 leads. Their promises from the start have ended, and no election timer ends soon.
+async fn led_by_the_first() -> Vec<(RunningNode, Arc<TcpTransport>)> {
+    let ids = [1, 2, 3].map(NodeId);
+    let clock = Arc::new(SkippingClock { system: MonotonicClock::new(), skipped: 0.into() });
+    let params = Params {
+        election_jitter: span(1_000 * ELECTION_TIMEOUT),
+        ..Params::new(span(ELECTION_TIMEOUT), span(Duration::from_millis(100)))
+    };
+
+    let ends = [End::open(1).await, End::open(2).await, End::open(3).await];
+    for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+        ends[from].learn(&ends[to]);
+    }
+    for (from, to) in [(1, 0), (2, 0)] {
+        ends[from].connected(ends[to].id()).await;
+    }
+
+    let mut nodes = Vec::new();
+    for (id, End { transport, packets, letters }) in ids.into_iter().zip(ends) {
+        let wire = Wire { transport: transport.clone(), packets, letters: Some(letters) };
+        let disk = MemoryDisk::new(Configuration::of(ids));
+        let builder = Builder::new(id).params(params).seed(id.0).clock(clock.clone());
+        let node = builder.start(disk.open(), wire, Journal::default()).expect("the node starts");
+        nodes.push((node, transport));
+    }
+
+    clock.skipped.store(span(ELECTION_TIMEOUT).0, Ordering::SeqCst);
+    eventually_async("n1 campaigns", async || nodes[0].0.handle().campaign().await.ok()).await;
+    for (node, _) in &nodes {
+        assert_eq!(
+            soon("the node knows a leader", node.handle().wait_for_leader()).await,
+            Ok(ids[0])
+        );
+    }
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_follows_a_killed_leader_without_an_election_timeout() {
+    let mut nodes = led_by_the_first().await;
+    let client = nodes[2].0.handle().clone();
+    let session =
+        eventually_async("a session opens", async || client.open_session().await.ok()).await;
+
+    let (leader, transport) = nodes.remove(0);
+    leader.kill().await;
+    transport.shutdown().await;
+
+    // A split vote would cost a timeout, so the operator's request ends one on a machine that is too busy for turns.
+    eventually("the term ends", || (client.view().term > Term(1)).then_some(())).await;
+    eventually_async("there is a new leader", async || match client.view().leader {
+        Some(leader) => Some(leader),
+        None => client.campaign().await.ok().and(None),
+    })
+    .await;
+    soon("the write ends", session.propose(&client, "write"))
+        .await
+        .expect("the new leader commits");
+}
