@@ -4,7 +4,7 @@
 //! can make clients send a write twice. So the master stays while it serves, whoever leads. Then one successor
 //! names itself in a higher epoch, and each node adopts the highest naming that it hears of.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ pub(super) enum Fitness {
     /// Its first answer may still come.
     Unheard,
     Serves,
-    /// It has not served for a while, or has not answered.
+    /// It has not served or answered for a while, or its process is gone.
     Failed,
     /// It has said that it stops, or that it runs no Sentinel.
     Declines,
@@ -78,11 +78,20 @@ impl MasterChoice {
     }
 }
 
+/// The nodes whose process more than half of the voters find gone. `findings` has an item for each voter, which is
+/// `None` if that voter does not answer.
+///
+/// One voter's finding may come from a firewall. A master that a majority cannot reach could not serve anyway.
+pub(super) fn gone_for_a_majority(findings: &[Option<&[u64]>]) -> BTreeSet<u64> {
+    let answers = || findings.iter().flatten();
+    let has_majority =
+        |id: &u64| 2 * answers().filter(|it| it.contains(id)).count() > findings.len();
+    answers().flat_map(|it| it.iter().copied()).filter(has_majority).collect()
+}
+
 /// Searches all states of three nodes, up to epoch 4. Any node may lead at any step.
 #[cfg(test)]
 mod model {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     /// `None` is a node that declines.
@@ -140,6 +149,21 @@ mod model {
             }
         }
         next
+    }
+
+    #[test]
+    fn a_node_is_gone_only_for_a_majority_of_the_voters() {
+        let (finds, lacks) = (Some(&[7][..]), Some(&[][..]));
+        for (findings, is_gone) in [
+            (&[finds, finds, None][..], true),
+            (&[finds, finds, finds, lacks, None], true),
+            (&[finds, lacks, None], false),
+            (&[finds, None, None], false),
+            (&[finds, finds, lacks, None], false),
+            (&[Some(&[7, 7]), lacks, lacks], false),
+        ] {
+            assert_eq!(gone_for_a_majority(findings).contains(&7), is_gone, "{findings:?}");
+        }
     }
 
     #[test]

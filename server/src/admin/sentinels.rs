@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use quorate::transport::Transport;
 use quorate::{NodeId, ReadLevel};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -13,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::info;
 
-use super::master_choice::{ChoiceEvent, Fitness, MasterChoice, Naming};
+use super::master_choice::{ChoiceEvent, Fitness, MasterChoice, Naming, gone_for_a_majority};
 use super::nodes::{AdminRequest, MOST_SEEKERS};
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::seekers::AskedAt;
@@ -22,6 +23,9 @@ use crate::serve::sentinel_view::{ClientAddress, SentinelNode, SentinelView};
 
 /// The time between two questions to a peer.
 const ROUND: Duration = Duration::from_millis(200);
+
+/// The time between two questions while the master's process is gone.
+const HURRY: Duration = Duration::from_millis(10);
 
 /// The naming with which this node answers its peers.
 #[derive(Default)]
@@ -43,6 +47,8 @@ pub(super) struct SentinelReport {
     seekers: Vec<IpAddr>,
     /// The last entry that it has applied.
     applied: u64,
+    /// The nodes whose process it finds gone.
+    gone: Vec<u64>,
 }
 
 /// What this node knows of one node's Sentinel.
@@ -52,6 +58,8 @@ struct WatchedSentinel {
     declines: bool,
     /// Whether the last question could not be sent.
     is_unreachable: bool,
+    /// Whether a majority of the voters finds its process gone.
+    is_gone: bool,
     /// The rounds since it last served, and since it last answered. A pause of this process adds none.
     idle_rounds: u32,
     silent_rounds: u32,
@@ -78,15 +86,22 @@ impl Admin {
         let mut survey =
             SentinelSurvey { choice, nodes: BTreeMap::new(), questions: JoinSet::new(), patience };
 
+        let mut lost_peers = self.network.lost_peers();
+        let mut end = Instant::now();
         while let Ok(status) = self.node.status().await {
-            let end = Instant::now() + ROUND;
             let members: Vec<NodeId> = status.configuration.members().collect();
+            let voters = &status.configuration.voters;
             survey.ask(&self, members.clone());
+            if end <= Instant::now() {
+                end = Instant::now() + ROUND;
+                survey.count_round();
+            }
+
             survey.collect(&self, end).await;
+            survey.find_gone(&Vec::from_iter(voters.iter().copied()));
             survey.choose(&self).await;
 
             self.share_naming(survey.choice.naming());
-            let voters = &status.configuration.voters;
             let quorum = voters.len() / 2 + 1;
             let answering = voters.iter().filter(|id| survey.hears(**id)).count();
 
@@ -96,7 +111,12 @@ impl Admin {
             sentinel.show(if has_cluster && is_member { survey.view(quorum) } else { None });
             sentinel.counts.send_replace(self.count_members(&survey, &members));
 
-            sleep_until(end).await;
+            let next =
+                if survey.misses_master(&self) { end.min(Instant::now() + HURRY) } else { end };
+            tokio::select! {
+                () = sleep_until(next) => {}
+                Some(_) = async { lost_peers.as_mut()?.recv().await.ok() } => {}
+            }
         }
     }
 
@@ -139,12 +159,13 @@ impl Admin {
             naming: *self.naming.0.borrow(),
             seekers: seekers.range(known..).take(MOST_SEEKERS).map(|(it, _)| *it).collect(),
             applied: self.node.vitals().now().applied.0,
+            gone: self.network.gone_peers().into_iter().map(|id| id.0).collect(),
         }
     }
 }
 
 impl SentinelSurvey {
-    /// Begins a round. A removed master stays in it, so that it has time to answer its last requests.
+    /// Asks each node that owes no answer. A removed master stays in it, so that it has time to answer its last requests.
     fn ask(&mut self, admin: &Arc<Admin>, mut ids: Vec<NodeId>) {
         let master = self.choice.naming().map(|it| NodeId(it.node));
         let removed = master.filter(|id| !ids.contains(id));
@@ -153,8 +174,6 @@ impl SentinelSurvey {
 
         for id in ids {
             let node = self.nodes.entry(id).or_default();
-            node.idle_rounds = node.idle_rounds.saturating_add(1);
-            node.silent_rounds = node.silent_rounds.saturating_add(1);
             node.is_unreachable |= Some(id) == removed;
             if node.is_asked || Some(id) == removed {
                 continue;
@@ -168,6 +187,36 @@ impl SentinelSurvey {
                 (id, answer.unwrap_or_else(|late| Err(Refused::unavailable(late))))
             });
         }
+    }
+
+    /// Rounds are the survey's clock. Further questions within a round add none.
+    fn count_round(&mut self) {
+        for node in self.nodes.values_mut() {
+            node.idle_rounds = node.idle_rounds.saturating_add(1);
+            node.silent_rounds = node.silent_rounds.saturating_add(1);
+        }
+    }
+
+    fn find_gone(&mut self, voters: &[NodeId]) {
+        let findings = voters.iter().map(|id| {
+            let report = self.nodes.get(id).filter(|_| self.hears(*id))?.report.as_ref()?;
+            Some(report.gone.as_slice())
+        });
+        let gone = gone_for_a_majority(&Vec::from_iter(findings));
+
+        for (id, node) in &mut self.nodes {
+            let was_gone = std::mem::replace(&mut node.is_gone, gone.contains(&id.0));
+            if node.is_gone && !was_gone {
+                info!(peer = id.0, "a majority finds this node's process gone");
+            }
+        }
+    }
+
+    /// Whether this node has just found the master's process gone.
+    fn misses_master(&self, admin: &Admin) -> bool {
+        let Some(master) = self.choice.naming().map(|it| NodeId(it.node)) else { return false };
+        let is_recent = self.nodes.get(&master).is_some_and(|it| it.idle_rounds <= self.patience);
+        is_recent && admin.network.gone_peers().contains(&master)
     }
 
     /// Takes the answers that come before `end`.
@@ -271,9 +320,26 @@ impl WatchedSentinel {
         let patience = if self.is_unreachable { patience } else { 2 * patience };
         match self.report {
             _ if self.declines => Fitness::Declines,
-            _ if self.idle_rounds > patience => Fitness::Failed,
+            _ if self.is_gone || self.idle_rounds > patience => Fitness::Failed,
             Some(_) => Fitness::Serves,
             None => Fitness::Unheard,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_without_a_connection_fails_at_once_only_if_its_process_is_gone() {
+        let unreachable = |is_gone| WatchedSentinel {
+            report: Some(SentinelReport::default()),
+            is_unreachable: true,
+            is_gone,
+            ..WatchedSentinel::default()
+        };
+        assert_eq!(unreachable(true).fitness(5), Fitness::Failed);
+        assert_eq!(unreachable(false).fitness(5), Fitness::Serves);
     }
 }

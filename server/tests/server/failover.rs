@@ -1,4 +1,4 @@
-//! Real Sentinel clients write through transfers, stops, kills, a partition and a removal: `.ci/long clients`.
+//! Real Sentinel clients write through transfers, stops, kills, false news of a kill, a partition and a removal: `.ci/long clients`.
 //!
 //! A *writer* is a program that gets `SENTINELS`, `PASSWORD` and `LIBRARY`. In each of four loops, it adds one to
 //! the key `LIBRARY:LOOP` at the master `shop`, prints `LOOP VALUE` or `LOOP error`, and sleeps for at most 20 ms.
@@ -15,7 +15,7 @@ use crate::sentinel_port::{Sentinels, others};
 
 const TARGET: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target");
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/libraries");
-const FAULTS: &[&str] = &["KILL", "KILL", "partition", "removal"];
+const FAULTS: &[&str] = &["KILL", "KILL behind a proxy", "firewall", "partition", "removal"];
 
 /// What one loop has seen.
 #[derive(Clone, Copy, Default)]
@@ -121,14 +121,21 @@ fn survive(libraries: &[(&str, &str)], mut nodes: Sentinels, loops: usize, fault
         let leader = if event == "TERM" && number % 2 == 1 { other } else { master };
         nodes.cluster.operate(other, &["transfer", &leader.to_string()]);
         match event {
-            "KILL" => nodes.cluster.kill(master),
+            "KILL" => nodes.kill_in_plain_view(master),
+            "KILL behind a proxy" => nodes.cluster.kill(master),
+            "firewall" => nodes.mislead(other, master),
             "TERM" => nodes.cluster.stop(master),
             "partition" => nodes.links.cut_off(master),
             _ => drop(nodes.cluster.operate(other, &["members", "remove", &id])),
         }
-        recover(event, ["KILL", "partition"].contains(&event));
+        let is_killed = event.starts_with("KILL");
+        recover(event, is_killed || event == "partition");
+        if event == "firewall" {
+            assert_eq!(nodes.master(&[master, 6 - master - other]), master);
+        }
         nodes.links.cut_off(0);
-        if ["KILL", "TERM"].contains(&event) {
+        nodes.links.refuse(0, &[]);
+        if is_killed || event == "TERM" {
             nodes.cluster.start(master);
         }
     }

@@ -1,10 +1,12 @@
 //! Relays the connections between nodes, so that a test can cut one off while its clients still reach it.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::thread::spawn;
+use std::thread::{sleep, spawn};
+use std::time::Duration;
 
 use crate::cluster::{Cluster, free_port};
 
@@ -22,6 +24,10 @@ pub(crate) struct Links {
     blocked: Arc<Mutex<Vec<(u64, u64)>>>,
     /// The path that drops large packets, by sender and receiver.
     narrow: Arc<Mutex<Option<(u64, u64)>>>,
+    /// The node whose port refuses, and the nodes whose connections with it break.
+    refusing: Arc<Mutex<(u64, Vec<u64>)>>,
+    /// The address at which each node is called.
+    addresses: Arc<Mutex<BTreeMap<u64, String>>>,
     packets: Arc<AtomicU64>,
 }
 
@@ -33,16 +39,44 @@ impl Links {
             let (id, address) = member.split_once('=').expect("it is ID=HOST:PORT");
             let (id, behind) = (id.parse().expect("it is a number"), free_port());
             cluster.add_arguments(id, &["--listen", &format!("127.0.0.1:{behind}")]);
-            let (listener, links) =
-                (TcpListener::bind(address).expect("it is free"), links.clone());
-            spawn(move || {
-                for caller in listener.incoming().flatten() {
-                    let links = links.clone();
-                    spawn(move || links.relay(caller, id, behind));
-                }
-            });
+            links.addresses.lock().unwrap().insert(id, address.to_owned());
+            let listener = TcpListener::bind(address).expect("it is free");
+            let links = links.clone();
+            spawn(move || links.listen(listener, id, behind));
         }
         links
+    }
+
+    /// From now on, this node's port refuses new connections, and its connections with these nodes break. So they
+    /// find its process gone, whether or not it is. The node 0 ends that.
+    pub(crate) fn refuse(&self, id: u64, with: &[u64]) {
+        *self.refusing.lock().unwrap() = (id, with.to_vec());
+        if let Some(address) = self.addresses.lock().unwrap().get(&id) {
+            // This wakes the listener.
+            let _ = TcpStream::connect(address);
+        }
+    }
+
+    fn listen(self, mut listener: TcpListener, id: u64, behind: u16) -> io::Result<()> {
+        let refuses = || self.refusing.lock().unwrap().0 == id;
+        let address = listener.local_addr()?;
+        loop {
+            for caller in listener.incoming().flatten().take_while(|_| !refuses()) {
+                let links = self.clone();
+                spawn(move || links.relay(caller, id, behind));
+            }
+
+            drop(listener);
+            while refuses() {
+                sleep(Duration::from_millis(10));
+            }
+            listener = TcpListener::bind(address)?;
+        }
+    }
+
+    fn is_refused(&self, (one, other): (u64, u64)) -> bool {
+        let (id, with) = &*self.refusing.lock().unwrap();
+        (one == *id && with.contains(&other)) || (other == *id && with.contains(&one))
     }
 
     /// From now on, all that this node and the others send to each other is lost in silence.
@@ -68,8 +102,11 @@ impl Links {
     fn relay(self, mut caller: TcpStream, id: u64, port: u16) -> io::Result<()> {
         let (mut called, mut head) = (TcpStream::connect(("127.0.0.1", port))?, [0; SENDER.end]);
         caller.read_exact(&mut head)?;
-        called.write_all(&head)?;
         let sender = u64::from_le_bytes(head[SENDER].try_into().expect("it has 8 bytes"));
+        if self.is_refused((sender, id)) {
+            return Ok(());
+        }
+        called.write_all(&head)?;
         let (links, back) = (self.clone(), [called.try_clone()?, caller.try_clone()?]);
         spawn(move || links.copy(back, (sender, id), (id, sender)));
         self.copy([caller, called], (sender, id), (sender, id))
@@ -86,6 +123,9 @@ impl Links {
         let mut is_stalled = false;
         to.set_nodelay(true)?;
         while let Ok(length @ 1..) = from.read(&mut bytes) {
+            if self.is_refused(connection) {
+                break;
+            }
             is_stalled |= length > SMALL && *self.narrow.lock().unwrap() == Some(path);
             let is_cut = [path.0, path.1].contains(&self.cut.load(Relaxed));
             let is_blocked = self.blocked.lock().unwrap().contains(&connection);

@@ -85,6 +85,20 @@ impl Sentinels {
         })
     }
 
+    /// Kills the node, and shows the others what they would see without the relays between them.
+    pub(crate) fn kill_in_plain_view(&mut self, id: u64) {
+        self.links.refuse(id, &[]);
+        self.cluster.kill(id);
+    }
+
+    /// Lets a firewall convince this follower, and no other node, that the leader's process is gone.
+    pub(crate) fn mislead(&self, follower: u64, leader: u64) {
+        let losses = || self.cluster.log(follower).matches("the leader's process is gone").count();
+        let before = losses();
+        self.links.refuse(leader, &[follower]);
+        eventually("the follower is misled", || (losses() > before).then_some(()));
+    }
+
     pub(crate) fn place(&self, id: u64) -> String {
         format!("127.0.0.1 {}", self.cluster.port(id))
     }
@@ -198,6 +212,23 @@ fn lettuce_and_jedis_hear_of_a_killed_master_which_returns_as_a_replica() {
     nodes.cluster.start(old);
     next_with(&mut lettuce, "-sdown sentinel ");
     assert_eq!(nodes.master(&[1, 2, 3]), new);
+}
+
+#[test]
+fn the_sentinels_agree_that_the_process_of_a_killed_master_is_gone() {
+    let mut nodes = Sentinels::start("");
+    let old = nodes.master(&[1, 2, 3]);
+    let has_agreed = |nodes: &Sentinels, id| {
+        nodes
+            .cluster
+            .log(id)
+            .contains(&format!("a majority finds this node's process gone peer={old}"))
+    };
+    assert!(others(old).iter().all(|id| !has_agreed(&nodes, *id)));
+
+    nodes.kill_in_plain_view(old);
+    nodes.master(&others(old));
+    eventually("both agree", || others(old).iter().all(|id| has_agreed(&nodes, *id)).then_some(()));
 }
 
 #[test]
