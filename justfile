@@ -120,10 +120,10 @@ measure: (bench "--seconds" "1") (bench "--scrub") failover catch-up far command
 bench *ARGUMENTS:
     cargo run --release -p quorate-bench --bin bench -- {{ARGUMENTS}}
 
-# How long clients wait when the leader dies, fifty times (two minutes)
+# How long the next write takes after a killed leader, beside etcd if it is there (ten minutes)
 [group('benchmarks')]
-failover:
-    cargo run --release -p quorate-bench --bin failover
+failover *ARGUMENTS:
+    cargo bench -p quorate-server --bench failover --locked -- {{ARGUMENTS}}
 
 # A new node catches up by 256 MiB under 5,000 writes a second (two minutes, 2 GiB of disk)
 [group('benchmarks')]

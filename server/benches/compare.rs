@@ -1,15 +1,17 @@
 //! Compares three nodes with three etcd and with one Valkey that syncs every write: `just compare`.
 //!
-//! All run as processes on this machine. One client loads them by turns, and talks to the leaders. It speaks
-//! just enough of both protocols, so it costs each server about the same share of the processors.
+//! All run as processes on this machine. One client loads them by turns, and talks to the leaders.
 //! `one_node` then compares single servers, also with scripts and pipelines.
 
+mod bench_link;
 #[path = "../tests/server/client.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod client;
 #[path = "../tests/server/cluster.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod cluster;
+#[allow(dead_code, reason = "`just failover` uses the rest")]
+mod etcd;
 mod one_node;
 #[allow(dead_code, reason = "`just commands` uses the rest")]
 mod processes;
@@ -23,16 +25,15 @@ use clap::{Parser, ValueEnum};
 use comfy_table::{Table, presets};
 use quorate_test_support::median::median;
 use serde_json::json;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
+use self::bench_link::{BenchLink, Dialect};
 use self::client::Client;
 use self::cluster::{Cluster, Process, QUORATE, eventually, free_port, is_installed};
+use self::etcd::Etcd;
 use self::processes::processor_time;
 
 const KEYS: u64 = 10_000;
-const VALUE: [u8; 256] = [b'x'; 256];
 
 #[derive(Parser)]
 struct CompareOptions {
@@ -88,7 +89,7 @@ fn length_of_turn(text: &str) -> Result<Duration, &'static str> {
 
 struct Contender {
     name: String,
-    is_etcd: bool,
+    dialect: Dialect,
     port: u16,
     processes: Vec<u32>,
 }
@@ -96,7 +97,12 @@ struct Contender {
 impl Contender {
     fn of(name: String, cluster: &Cluster) -> Contender {
         let processes = [1, 2, 3].map(|id| cluster.process_id(id)).into();
-        Contender { name, is_etcd: false, port: cluster.port(cluster.leader(1)), processes }
+        Contender {
+            name,
+            dialect: Dialect::Redis,
+            port: cluster.port(cluster.leader(1)),
+            processes,
+        }
     }
 }
 
@@ -129,9 +135,10 @@ fn compare_three_nodes(redis: &str, options: &CompareOptions) -> io::Result<()> 
     let named = options.names().zip(&clusters);
     let mut contenders: Vec<Contender> =
         named.map(|(name, it)| Contender::of(format!("three {name}"), it)).collect();
-    match is_installed("etcd") {
-        true => contenders.push(start_etcd(cluster.folder.path(), &mut running)?),
-        false => eprintln!("etcd is not installed, so it is left out"),
+    let etcd = is_installed("etcd").then(|| Etcd::found(cluster.folder.path())).transpose()?;
+    match &etcd {
+        Some(etcd) => contenders.push(contender_of(etcd)?),
+        None => eprintln!("etcd is not installed, so it is left out"),
     }
     contenders.push(start_redis(redis, cluster.folder.path(), &mut running)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -247,35 +254,13 @@ fn start_redis(program: &str, folder: &Path, running: &mut Vec<Process>) -> io::
     let processes = vec![spawn(program, &arguments, folder, running)?];
     eventually("it listens", || Client::try_new(port).ok());
     let name = format!("one {} {}", program.trim_end_matches("-server"), version(program)?);
-    Ok(Contender { name, is_etcd: false, port, processes })
+    Ok(Contender { name, dialect: Dialect::Redis, port, processes })
 }
 
-fn start_etcd(folder: &Path, running: &mut Vec<Process>) -> io::Result<Contender> {
-    let [clients, peers] = [(); 2].map(|()| [(); 3].map(|()| free_port()));
-    let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let all = [0, 1, 2].map(|at| format!("e{at}={}", url(peers[at]))).join(",");
-    let start = |at: usize| {
-        let (client, peer) = (url(clients[at]), url(peers[at]));
-        let arguments = format!(
-            "--name e{at} --initial-cluster {all} --listen-client-urls {client} --advertise-client-urls {client} \
-             --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"
-        );
-        spawn("etcd", &arguments, folder, running)
-    };
-    let processes = (0..3).map(start).collect::<io::Result<_>>()?;
-    let leads = |port: &u16| {
-        let Ok(mut client) = Client::try_new(*port) else { return false };
-        client.send("GET /metrics HTTP/1.0\r\n\r\n");
-        io::read_to_string(client.stream())
-            .is_ok_and(|text| text.contains("\netcd_server_is_leader 1"))
-    };
-    let port = eventually("etcd has a leader", || clients.into_iter().find(leads));
-    Ok(Contender {
-        name: format!("three etcd {}", version("etcd")?),
-        is_etcd: true,
-        port,
-        processes,
-    })
+fn contender_of(etcd: &Etcd) -> io::Result<Contender> {
+    let name = format!("three {}", etcd::name()?);
+    let port = etcd.port(etcd.leader());
+    Ok(Contender { name, dialect: Dialect::Etcd, port, processes: etcd.processes() })
 }
 
 /// Requests a second, the median and the 99th percentile in ms, and the servers' µs of CPU for a request.
@@ -286,7 +271,7 @@ async fn turn(
 ) -> io::Result<[f64; 4]> {
     let mut links = Vec::new();
     for _ in 0..options.clients {
-        links.push(BenchLink::open(contender).await?);
+        links.push(BenchLink::open(contender.port, contender.dialect).await?);
     }
     let began = Instant::now();
     let before = processor_time(&contender.processes);
@@ -311,97 +296,4 @@ async fn turn(
     times.sort_unstable();
     let [p50, p99] = [50, 99].map(|percent| times[times.len() * percent / 100].as_secs_f64() * 1e3);
     Ok([count / elapsed.as_secs_f64(), p50, p99, spent.as_secs_f64() * 1e6 / count])
-}
-
-/// A connection that speaks the Redis protocol, or etcd's gRPC over HTTP/2.
-struct BenchLink {
-    stream: BufReader<TcpStream>,
-    /// The next stream of HTTP/2. `None` for the Redis protocol.
-    next: Option<u32>,
-    buffer: Vec<u8>,
-}
-
-impl BenchLink {
-    async fn open(contender: &Contender) -> io::Result<BenchLink> {
-        let mut stream = TcpStream::connect(("127.0.0.1", contender.port)).await?;
-        stream.set_nodelay(true)?;
-        if contender.is_etcd {
-            // The preface, empty settings, and a window of 1 GiB, which lasts for a turn.
-            let window = frame(8, 0, 0, &(1_u32 << 30).to_be_bytes());
-            stream
-                .write_all(
-                    &[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(4, 0, 0, &[]), &window]
-                        .concat(),
-                )
-                .await?;
-        }
-        Ok(BenchLink {
-            stream: BufReader::new(stream),
-            next: contender.is_etcd.then_some(1),
-            buffer: Vec::new(),
-        })
-    }
-
-    /// Writes a key or reads it, linearizably. Fails if the server refuses.
-    async fn ask(&mut self, key: &[u8], writes: bool) -> io::Result<()> {
-        if let Some(stream) = self.next {
-            self.next = Some(stream + 2);
-            return self.ask_etcd(stream, key, writes).await;
-        }
-        let request = match writes {
-            true => {
-                [&b"*3\r\n$3\r\nSET\r\n$9\r\n"[..], key, b"\r\n$256\r\n", &VALUE, b"\r\n"].concat()
-            }
-            false => [&b"*2\r\n$3\r\nGET\r\n$9\r\n"[..], key, b"\r\n"].concat(),
-        };
-        self.stream.write_all(&request).await?;
-        self.buffer.clear();
-        self.stream.read_until(b'\n', &mut self.buffer).await?;
-        match &self.buffer[..] {
-            b"+OK\r\n" | b"$-1\r\n" => Ok(()),
-            b"$256\r\n" => self.stream.read_exact(&mut [0; 258]).await.map(drop),
-            other => Err(io::Error::other(String::from_utf8_lossy(other).into_owned())),
-        }
-    }
-
-    async fn ask_etcd(&mut self, stream: u32, key: &[u8], writes: bool) -> io::Result<()> {
-        let path = if writes { "/etcdserverpb.KV/Put" } else { "/etcdserverpb.KV/Range" };
-        // HPACK: POST and http by their numbers, then the path, the authority and the content type as text.
-        let headers = [
-            &[0x83, 0x86, 0x04, path.len() as u8],
-            path.as_bytes(),
-            b"\x01\x04etcd\x0f\x10\x10application/grpc",
-        ];
-        // Protobuf: the key is field 1, and the value field 2.
-        let value = if writes { [&[0x12, 0x80, 0x02][..], &VALUE].concat() } else { Vec::new() };
-        let message = [&[0x0a, key.len() as u8], key, &value].concat();
-        let body = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
-        self.stream
-            .write_all(
-                &[frame(1, 4, stream, &headers.concat()), frame(0, 1, stream, &body)].concat(),
-            )
-            .await?;
-        let mut has_answer = false;
-        loop {
-            let mut head = [0; 9];
-            self.stream.read_exact(&mut head).await?;
-            self.buffer.resize(u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize, 0);
-            self.stream.read_exact(&mut self.buffer).await?;
-            // By the frame's type, and its flag for an acknowledgement or the end of a stream.
-            match (head[3], head[4] & 1) {
-                (0, _) => has_answer = true,
-                (1, 1) if has_answer => return Ok(()),
-                (1, 1) | (3 | 7, _) => return Err(io::Error::other("etcd has refused a request")),
-                (4, 0) => self.stream.write_all(&frame(4, 1, 0, &[])).await?,
-                (6, 0) => self.stream.write_all(&frame(6, 1, 0, &self.buffer)).await?,
-                _ => {}
-            }
-        }
-    }
-}
-
-/// A frame of HTTP/2.
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload]
-        .concat()
 }
