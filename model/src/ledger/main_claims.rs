@@ -49,6 +49,7 @@ In all its scenarios, messages are lost and repeated, and any server crashes any
   So unless a leader hands over, **a server that restarts after a vote cannot vote again in that term**. `everything` has that case.
 - `everything-five`: three voters become five, in more than 10^16 states. It has two terms, two rivals and no lease, and its second leader sends no entries.
 - Seven scenarios of up to three servers each add one feature: handovers, snapshots, a command, a third term, lost disks or slow disks. None has a lease.
+- `everything-failover` and `everything-misled`: any follower of three voters believes at any time that its leader is gone. The first has clocks and no lease. In the second, two servers have leases.
 
 No message overtakes another on its link, unless one step has sent both. None of these scenarios has a read by Read-Index.
 The search uses no fingerprints and no canonical names, but its servers forget old times. It trusts its own diagrams, its table of the actors' steps, a summary of what the bounds compare across servers,
