@@ -283,7 +283,8 @@ async fn each_node_in_turn_loses_its_snapshot_and_gets_a_new_one() {
         }
         three.open(id).await;
         three.has_all(id).await;
-        assert!(metric(three.node(id), "repairs_total") > 0);
+        let is_counted = || (metric(three.node(id), "repairs_total") > 0).then_some(());
+        eventually("the repair is counted", is_counted).await;
         let has_compacted = async || {
             let status = three.node(id).handle().status().await.ok()?;
             // A leader that is elected after the snapshot appends an entry of its own.
