@@ -7,6 +7,7 @@ use std::process::Command;
 use quorate_test_support::median::median;
 use serde_json::json;
 
+use crate::bench_link::Dialect;
 use crate::client::Client;
 use crate::cluster::{Cluster, is_installed};
 use crate::processes::{family, processor_time, status};
@@ -75,7 +76,7 @@ fn contender((name, cluster): (String, &Cluster)) -> Contender {
     let port = cluster.port(1);
     Client::new(port).eval_patiently("return 1", "0");
     let processes = family(cluster.process_id(1));
-    Contender { name: format!("one {name}"), is_etcd: false, port, processes }
+    Contender { name: format!("one {name}"), dialect: Dialect::Redis, port, processes }
 }
 
 impl NodeWorkload<'_> {
