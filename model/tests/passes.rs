@@ -145,18 +145,23 @@ fn edited_code_passes_only_after_a_search_without_symmetry() {
 }
 
 #[test]
-fn a_slice_of_edited_code_is_searched_without_symmetry_too() {
-    let passed = [check(slices::named("election-two").unwrap(), &WATCH)];
-    let doubts = |cluster: ClusterCheck| {
+fn a_slice_of_edited_code_is_searched_without_symmetry_and_with_fewer_guesses_too() {
+    let doubts = |name: &str, cluster: ClusterCheck| {
+        let passed = [check(slices::named(name).unwrap(), &WATCH)];
         let mut review = Review::of_slices(&passed, None, None).unwrap();
         assert!(cluster.recheck(&[&passed[0]], &mut review).is_none());
         review.doubts
     };
 
-    let limited = ClusterCheck::new().max_states(passed[0].unique as usize / 2);
-    assert_eq!(doubts(limited.clone()), [""; 0]);
-    assert_eq!(doubts(ClusterCheck::new().edited(true)), [""; 0]);
-    assert!(doubts(limited.edited(true))[0].starts_with("election-two: A reduction may hide"));
+    let limited = ClusterCheck::new().max_states(100);
+    assert_eq!(doubts("election-two", limited.clone()), [""; 0]);
+    assert_eq!(doubts("isolated-restart", ClusterCheck::new().edited(true)), [""; 0]);
+
+    let [names, guesses] = &doubts("election-two", limited.edited(true))[..] else {
+        panic!("both further searches stop at the limit");
+    };
+    assert!(names.starts_with("election-two: A reduction may hide"), "{names}");
+    assert!(guesses.contains("The search with fewer guesses stopped"), "{guesses}");
 }
 
 #[test]

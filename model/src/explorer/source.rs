@@ -20,7 +20,7 @@ macro_rules! embedded {
 }
 
 /// The files of the specification that the tables refer to, embedded in this program.
-const FILES: [(&str, &str); 17] = embedded![
+const FILES: [(&str, &str); 18] = embedded![
     "rules.rs",
     "protocol.rs",
     "configuration.rs",
@@ -28,6 +28,7 @@ const FILES: [(&str, &str); 17] = embedded![
     "transition/append_entries.rs",
     "transition/durability.rs",
     "transition/election.rs",
+    "transition/failover.rs",
     "transition/lost_snapshot.rs",
     "transition/membership.rs",
     "transition/pre_vote.rs",
@@ -142,13 +143,14 @@ pub fn instead(mutation: Mutation) -> String {
 }
 
 /// The thesis sections of functions that cite none, in files that cite none.
-const UNCITED_SECTIONS: [(&str, &str); 6] = [
+const UNCITED_SECTIONS: [(&str, &str); 7] = [
     ("start", "§3.8"),
     ("is_possible", "§4.1"),
     ("lease_read", "§6.4.1"),
     ("advance", "§6.4.1"),
     ("poll_transmit", "§3.5"),
     ("learn_commit", "§3.6.3"),
+    ("leader_lost", "§4.2.3"),
 ];
 
 /// The first sentence of a module's doc comment.
