@@ -97,7 +97,8 @@ fn a_time_to_live_begins_when_its_command_runs_and_goes_on_without_a_leader() {
     let leader = cluster.leader(1);
     let mut client = Client::new(cluster.port(leader % 3 + 1));
     client.check(&[("SET short 1 PX 500", "+OK")]);
-    cluster.kill(leader);
+    // A killed leader would be replaced at once.
+    cluster.signal(leader, "STOP");
     let reply = eventually("there is a leader", || {
         client.send("MULTI\r\nEXISTS short\r\nSET lock a PX 1000\r\nPTTL lock\r\nEXEC\r\n");
         (0..5).map(|_| client.reply()).last().filter(|reply| reply.starts_with('*'))
@@ -109,7 +110,7 @@ fn a_time_to_live_begins_when_its_command_runs_and_goes_on_without_a_leader() {
     assert!(is_taken || began.elapsed() > Duration::from_millis(100));
 
     client.check(&[("SET short 1 PX 500", "+OK")]);
-    (1..=3).filter(|id| *id != leader).for_each(|id| cluster.kill(id));
+    (1..=3).for_each(|id| cluster.kill(id));
     sleep(Duration::from_millis(700));
     (1..=3).for_each(|id| cluster.start(id));
     let mut client = eventually("the node listens", || Client::try_new(cluster.port(leader)).ok());
