@@ -42,7 +42,10 @@ pub(crate) fn rival_of_heard_leader(model: &RaftModel, state: &State) -> bool {
 pub(crate) fn leader_lags(model: &RaftModel, state: &State) -> bool {
     let has_reads = |id| model.cfg.params_of(id).lease.is_some() || model.cfg.reads != Some(0);
     let mut readers = servers_of(state).filter(|s| s.node.is_leader() && has_reads(s.node.id()));
-    readers.any(|leader| servers_of(state).any(|other| lags(leader, other)))
+
+    // A leader that may send no entry never commits one of its own, and so never serves a read.
+    let may_commit = |leader| model.cfg.last_sending_term.is_none_or(|last| term(leader) <= last);
+    readers.any(|leader| may_commit(leader) && servers_of(state).any(|other| lags(leader, other)))
 }
 
 /// A server whose disk lacks a committed entry campaigns for a later term than that entry's.
