@@ -1,4 +1,4 @@
-//! The small states are exactly those of the plain model, whose actors know no table.
+//! Checks that `SmallModel` reaches exactly the states of the plain model, which has no table of steps.
 
 use std::collections::HashSet;
 

@@ -98,7 +98,7 @@ mod tests {
         fn apply(&mut self, (): ()) {}
     }
 
-    /// How often three rounds clone the value. Each digest must be that of its own moment.
+    /// Counts the clones in three rounds, and checks that each digest matches the value of its round.
     fn clones<const CLONE: u64, const HASH: u64>() -> u32 {
         let shared = Arc::new(SharedValue::<Costly<CLONE, HASH>>::default());
         let digests = [0, 1, 0].map(|number| {
