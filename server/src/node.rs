@@ -342,7 +342,7 @@ impl<'a> Startup<'a> {
             directory: self.directory.clone(),
             lineage: Arc::clone(lineage),
             clients: advertised,
-            naming: Default::default(),
+            findings: Default::default(),
             has_met_peers: false.into(),
             access: Arc::clone(&self.credentials.access),
             transfers: Arc::new(Semaphore::new(MOST_TRANSFERS)),

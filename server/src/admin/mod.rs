@@ -50,7 +50,7 @@ pub(crate) struct Admin {
     pub(crate) lineage: Arc<lineage::StoredLineage>,
     /// The address for Redis clients.
     pub(crate) clients: String,
-    pub(crate) naming: sentinels::SharedNaming,
+    pub(crate) findings: sentinels::SharedFindings,
     /// Whether `/ready?peers` has succeeded in this run.
     pub(crate) has_met_peers: AtomicBool,
     pub(crate) access: Arc<ClientAccess>,

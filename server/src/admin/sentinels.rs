@@ -27,9 +27,12 @@ const ROUND: Duration = Duration::from_millis(200);
 /// The time between two questions while the master's process is gone.
 const HURRY: Duration = Duration::from_millis(10);
 
-/// The naming with which this node answers its peers.
+/// What this node's survey has found, for the answers to its peers.
 #[derive(Default)]
-pub(crate) struct SharedNaming(watch::Sender<Option<Naming>>);
+pub(crate) struct SharedFindings {
+    naming: watch::Sender<Option<Naming>>,
+    serving: watch::Sender<Vec<u64>>,
+}
 
 /// What a node's Sentinel says of itself.
 #[derive(Serialize, Deserialize, Default)]
@@ -49,6 +52,8 @@ pub(super) struct SentinelReport {
     applied: u64,
     /// The nodes whose process it finds gone.
     gone: Vec<u64>,
+    /// The nodes that have served in its last round.
+    serving: Vec<u64>,
 }
 
 /// What this node knows of one node's Sentinel.
@@ -102,6 +107,7 @@ impl Admin {
             survey.choose(&self).await;
 
             self.share_naming(survey.choice.naming());
+            self.findings.serving.send_replace(survey.serving());
             let quorum = voters.len() / 2 + 1;
             let answering = voters.iter().filter(|id| survey.hears(**id)).count();
 
@@ -133,7 +139,7 @@ impl Admin {
     }
 
     fn share_naming(&self, naming: Option<Naming>) {
-        let before = self.naming.0.send_replace(naming);
+        let before = self.findings.naming.send_replace(naming);
         if naming != before
             && let Some(Naming { epoch, node }) = naming
         {
@@ -156,10 +162,11 @@ impl Admin {
             serves,
             is_shut_out: self.proposals.refuse_if_removed().is_err(),
             has_resigned: sentinel.has_resigned(),
-            naming: *self.naming.0.borrow(),
+            naming: *self.findings.naming.borrow(),
             seekers: seekers.range(known..).take(MOST_SEEKERS).map(|(it, _)| *it).collect(),
             applied: self.node.vitals().now().applied.0,
             gone: self.network.gone_peers().into_iter().map(|id| id.0).collect(),
+            serving: self.findings.serving.borrow().clone(),
         }
     }
 }
@@ -253,6 +260,18 @@ impl SentinelSurvey {
         !is_shut_out && !node.is_unreachable && node.silent_rounds <= self.patience
     }
 
+    fn serving(&self) -> Vec<u64> {
+        let has_served = |node: &WatchedSentinel| node.report.is_some() && node.idle_rounds <= 1;
+        self.nodes.iter().filter(|(_, node)| has_served(node)).map(|(id, _)| id.0).collect()
+    }
+
+    /// Whether a node that answers has just found that this master serves.
+    fn is_vouched_for(&self, master: NodeId) -> bool {
+        let heard = self.nodes.iter().filter(|(id, _)| **id != master && self.hears(**id));
+        let mut reports = heard.filter_map(|(_, node)| node.report.as_ref());
+        reports.any(|report| report.serving.contains(&master.0))
+    }
+
     /// `None` if there is no master, or if its address is unknown.
     fn view(&self, quorum: usize) -> Option<SentinelView> {
         let naming = self.choice.naming()?;
@@ -266,7 +285,10 @@ impl SentinelSurvey {
 
             // A master that is cut off counts as down before it sends its clients away, although it is replaced
             // later. If node-redis returns to it in between, that library drops its subscriptions for good.
-            let is_up = serves && node.idle_rounds <= self.patience;
+            let is_seen_up = serves && node.idle_rounds <= self.patience;
+            // Only the link between the two may be broken. node-redis waits while its Sentinel calls the master down.
+            let may_serve = id.0 == naming.node && !node.is_gone && !node.declines;
+            let is_up = is_seen_up || (may_serve && self.is_vouched_for(*id));
             let data = ClientAddress { address: report.clients.clone(), is_up };
             let sentinel =
                 ClientAddress { address: report.sentinel.clone(), is_up: self.hears(*id) };

@@ -15,7 +15,8 @@ use crate::sentinel_port::{Sentinels, others};
 
 const TARGET: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target");
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/libraries");
-const FAULTS: &[&str] = &["KILL", "KILL behind a proxy", "firewall", "partition", "removal"];
+const FAULTS: &[&str] =
+    &["KILL", "KILL behind a proxy", "firewall", "second firewall", "partition", "removal"];
 
 /// What one loop has seen.
 #[derive(Clone, Copy, Default)]
@@ -117,20 +118,22 @@ fn survive(libraries: &[(&str, &str)], mut nodes: Sentinels, loops: usize, fault
     for (number, event) in events.enumerate() {
         nodes.wait_until_whole();
         let master = nodes.master(&[1, 2, 3]);
-        let ([other, _], id) = (others(master), master.to_string());
+        let id = master.to_string();
+        // A client's Sentinel may be either of the other nodes.
+        let other = others(master)[usize::from(event == "second firewall")];
         let leader = if event == "TERM" && number % 2 == 1 { other } else { master };
         nodes.cluster.operate(other, &["transfer", &leader.to_string()]);
         match event {
             "KILL" => nodes.kill_in_plain_view(master),
             "KILL behind a proxy" => nodes.cluster.kill(master),
-            "firewall" => nodes.mislead(other, master),
+            "firewall" | "second firewall" => nodes.mislead(other, master),
             "TERM" => nodes.cluster.stop(master),
             "partition" => nodes.links.cut_off(master),
             _ => drop(nodes.cluster.operate(other, &["members", "remove", &id])),
         }
         let is_killed = event.starts_with("KILL");
         recover(event, is_killed || event == "partition");
-        if event == "firewall" {
+        if event.ends_with("firewall") {
             assert_eq!(nodes.master(&[master, 6 - master - other]), master);
         }
         nodes.links.cut_off(0);

@@ -232,6 +232,29 @@ fn the_sentinels_agree_that_the_process_of_a_killed_master_is_gone() {
 }
 
 #[test]
+fn a_master_counts_as_down_only_if_no_node_reaches_it() {
+    let nodes = Sentinels::start("");
+    let master = nodes.master(&[1, 2, 3]);
+    let [misled, other] = others(master);
+    nodes.cluster.operate(1, &["transfer", &master.to_string()]);
+    let says = |list: &str, flags: &str| {
+        let has_flags = |reply: &String| reply.contains(&format!("flags {flags}"));
+        let request = format!("SENTINEL {list} shop");
+        eventually(flags, || nodes.ask(misled, &request).filter(has_flags));
+    };
+
+    nodes.mislead(misled, master);
+    says("SENTINELS", "s_down,sentinel");
+    // By now, the misled node has missed the master for longer than its patience.
+    says("REPLICAS", "s_down,slave");
+    says("MASTER", "master");
+
+    let mut listener = nodes.listen(misled, "SUBSCRIBE +sdown");
+    nodes.links.refuse(master, &[misled, other]);
+    next_with(&mut listener, &nodes.place(master));
+}
+
+#[test]
 fn stack_exchange_redis_finds_a_sentinel_with_a_password_and_without_data() {
     let nodes = Sentinels::start("word");
     let mut client = nodes.connect(1);
