@@ -131,6 +131,12 @@ pub(crate) struct KnownRequest<'a> {
     pub(crate) length: usize,
 }
 
+impl KnownRequest<'_> {
+    pub(crate) fn begins_transaction(&self) -> bool {
+        matches!(self.command.name, "WATCH" | "MULTI")
+    }
+}
+
 /// The requests up to the first one that [`find`] refuses.
 pub(crate) fn known(mut requests: &[u8]) -> impl Iterator<Item = KnownRequest<'_>> {
     std::iter::from_fn(move || {

@@ -35,7 +35,8 @@ pub(crate) struct AttemptTerms {
 }
 
 /// Scripts that a client has sent at once, or a transaction with scripts. Among the former may be commands and
-/// whole transactions. A job that answers no request gives its first transaction back to the connection.
+/// whole transactions, also with a `WATCH` right before `MULTI`. A job that answers no request gives its first
+/// transaction back to the connection.
 pub(crate) struct ScriptJob {
     pub(crate) requests: Vec<u8>,
     pub(crate) database: u8,
@@ -95,8 +96,8 @@ impl ScriptJob {
         JobAttempt { replies, answered, batch, missed }
     }
 
-    pub(crate) fn begins_with_multi(&self) -> bool {
-        commands::known(&self.requests).next().is_some_and(|first| first.command.name == "MULTI")
+    pub(crate) fn begins_with_transaction(&self) -> bool {
+        commands::known(&self.requests).next().is_some_and(|first| first.begins_transaction())
     }
 
     /// Drops all requests but the first.
@@ -131,15 +132,19 @@ impl ScriptJob {
 
         while let Some(request) = requests.next() {
             let before = runner.log.checkpoint();
-            let reply = if request.command.name == "MULTI" {
+            let reply = if request.begins_transaction() {
                 let queued = requests.by_ref().take_while(|it| it.command.name != "EXEC");
                 let ends = queued.filter_map(|it| runner.perform(it.parsed));
-                let Some((reply, count)) = executed(ends) else {
+                let Some((mut reply, count)) = executed(ends) else {
                     runner.log.roll_back(before);
                     break;
                 };
                 // `MULTI` and its commands count here, and `EXEC` below.
                 answered += count + 1;
+                if request.command.name == "WATCH" {
+                    reply.splice(..0, *b"+OK\r\n");
+                    answered += 1;
+                }
                 Ok(reply)
             } else {
                 let Some(reply) = runner.perform(request.parsed) else { continue };

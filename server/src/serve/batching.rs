@@ -32,7 +32,7 @@ impl Connection {
         for request in commands::known(requests) {
             let is_local = is_local(&request);
             let has_operations = !batch.operations.is_empty();
-            let may_mix = request.command.name == "MULTI"
+            let may_mix = request.begins_transaction()
                 || !matches!(request.parsed, ParsedCommand::Connection);
 
             match request.parsed {

@@ -149,8 +149,7 @@ impl Connection {
         }
         if answered == 0 {
             // The job has given back its first transaction, which then runs by itself.
-            let (multi, _) = ends[0];
-            self.answer_alone(multi, &[]);
+            Box::pin(self.begin_alone(requests)).await;
             answered = 1;
         }
 
@@ -159,6 +158,15 @@ impl Connection {
         }
         let (_, answered_end) = ends[answered - 1];
         answered_end
+    }
+
+    /// Answers the `WATCH` or `MULTI` with which the requests begin.
+    async fn begin_alone(&mut self, requests: &[u8]) {
+        let Some(first) = commands::known(requests).next() else { return };
+        match first.command.name {
+            "WATCH" => self.watch(&first.words[1..]).await,
+            _ => self.answer_alone(first.command, &[]),
+        }
     }
 
     /// Runs operations of the store. Returns the replies, and the number of operations that they answer.

@@ -26,7 +26,7 @@ impl Connection {
     /// The first requests, if they keep changing between short commands, scripts and whole transactions.
     pub(super) fn mixed(&self, requests: &[u8]) -> Option<RequestEnds> {
         let takes_transactions = self.watched.is_empty() && self.level != ReadLevel::Stale;
-        let mut ends = Vec::new();
+        let mut ends = RequestEnds::new();
         let mut at = 0;
         let mut outside_transaction = 0;
         let mut changes = 0;
@@ -34,8 +34,15 @@ impl Connection {
         let mut open = None;
 
         for request in commands::known(requests) {
+            let follows_watch = ends.last().is_some_and(|(command, _)| command.name == "WATCH");
             let stretch = match (request.parsed, request.command.name, open) {
                 _ if at >= MIXED_BYTES => break,
+                // Nothing comes between such a `WATCH` and its transaction, so its condition holds.
+                (_, "MULTI", Some(transaction)) if follows_watch => transaction,
+                _ if follows_watch => break,
+                (_, "WATCH", None) if takes_transactions && request.length <= LONGEST_MIXED => {
+                    *open.insert(Stretch::Transaction(at))
+                }
                 (_, "MULTI", None) if takes_transactions => *open.insert(Stretch::Transaction(at)),
                 (_, "EXEC", Some(transaction)) => {
                     open = None;

@@ -359,7 +359,9 @@ impl Proposals {
                 job.is_deferred = has_code(verdict, DEFERRED);
                 return Some(job);
             }
-            Ok(_) if job.job.begins_with_multi() => drop(job.answer.send(Ok((Vec::new(), 0)))),
+            Ok(_) if job.job.begins_with_transaction() => {
+                drop(job.answer.send(Ok((Vec::new(), 0))))
+            }
             // The error may be due to any one of the scripts, so they run one by one.
             Ok(_) if attempt.answered > 1 && job.job.transaction.is_none() => {
                 job.job.keep_first();

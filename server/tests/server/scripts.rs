@@ -198,6 +198,37 @@ fn transactions_in_a_pipeline_share_their_entries_and_keep_their_replies() {
 }
 
 #[test]
+fn a_watch_right_before_its_transaction_shares_the_entries_of_a_pipeline() {
+    let cluster = Cluster::found("watches", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    client.insist("SETRANGE long 2000000 a");
+    let entries = || cluster.status(1)["last"].as_u64().expect("it is a number");
+    let watched = |key: &str| format!("WATCH {key}\r\nMULTI\r\nINCR {key}\r\nEXEC\r\n");
+
+    let before = entries();
+    client.send(watched("n").repeat(500));
+    for n in 1..=500 {
+        let replies: String = (0..4).map(|_| client.reply()).collect();
+        assert_eq!(replies, format!("+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:{n}\r\n"));
+    }
+    assert!(entries() - before < 250, "{} entries", entries() - before);
+
+    // A long reply makes a transaction run by itself. Each other one has a condition that fails.
+    let cases = [
+        ("WATCH n\r\nMULTI\r\nINCR n\r\nGET long\r\nEXEC\r\n", "*2\r\n:501\r\n$2000001"),
+        ("WATCH n\r\nINCR n\r\nMULTI\r\nINCR n\r\nEXEC\r\n", "*-1"),
+        ("WATCH n\r\nINCR n\r\nWATCH m\r\nMULTI\r\nINCR n\r\nEXEC\r\n", "*-1"),
+    ];
+    for (number, (odd, end)) in (1..).zip(cases) {
+        client.send(odd.to_owned() + &watched("later").repeat(5));
+        assert!(odd.lines().fold(String::new(), |_, _| client.reply()).starts_with(end), "{odd}");
+        let last = (0..20).fold(String::new(), |_, _| client.reply());
+        assert_eq!(last, format!("*1\r\n:{}\r\n", 5 * number));
+    }
+    assert_eq!(client.call("GET n"), "$3\r\n503\r\n");
+}
+
+#[test]
 fn an_error_of_a_script_keeps_its_text_and_the_writes_whatever_it_says() {
     let cluster = Cluster::found("words", &[1]);
     let mut client = Client::new(cluster.port(1));
