@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::{Handle, ReadLevel, Session};
+use quorate::{Handle, ReadLevel, ReadView, Session};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -163,6 +163,22 @@ impl Proposals {
             sleep(PAUSE).await;
         }
         Ok(())
+    }
+
+    /// Waits before a request is sent again. A new leader ends the pause.
+    pub(super) async fn pause(&self) {
+        let before = self.node.view();
+        let is_new = |view: &ReadView| {
+            view.leader.is_some() && (view.term, view.leader) != (before.term, before.leader)
+        };
+
+        let mut views = self.node.watch();
+        let new_leader = async {
+            if views.wait_for(is_new).await.is_err() {
+                std::future::pending().await
+            }
+        };
+        let _ = timeout(PAUSE, new_leader).await;
     }
 
     /// Waits for `work` until the caller's patience is over. A long command may take longer, as long as

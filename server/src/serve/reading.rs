@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use quorate::ReadLevel;
-use tokio::time::sleep;
 
 use super::caller::{Caller, CallerKind, NO_LEADER, Unanswered};
 use super::connection::BATCH_REPLY_BYTES;
-use super::proposals::{PAUSE, Proposals, aside};
+use super::proposals::{Proposals, aside};
 use crate::resp::LONGEST_REPLY;
 use crate::store::Data;
 use crate::store::cost::{BatchCost, PendingWrites};
@@ -36,6 +35,7 @@ impl Proposals {
         let count = aside(cost.bytes(), || {
             // After a long read, this may be the last holder of many removed keys. So the data is dropped aside too.
             let data = data;
+            data.prefetch(reads.iter().map(|read| (caller.database, read)));
             if caller.is_transaction {
                 let commands = data.begin_transaction(reads, &mut run).unwrap_or_default();
                 commands.iter().for_each(|read| data.read(read, &mut run));
@@ -106,7 +106,7 @@ impl Proposals {
             if !caller.still_waits() {
                 return Err(Unanswered::Refused(NO_LEADER));
             }
-            sleep(PAUSE).await;
+            Box::pin(self.pause()).await;
         }
         Ok(())
     }

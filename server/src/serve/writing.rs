@@ -6,7 +6,7 @@
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use quorate::{NodeId, ProposeError, Session};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::caller::{Caller, CallerKind, NO_LEADER, NO_ROOM, NOT_UPGRADED, Unanswered};
 use super::gathering::SHARED_BYTES;
@@ -187,7 +187,7 @@ impl Proposals {
                 match outcome {
                     Err(error) if caller.is_group() && !may_be_logged => break Err(error),
                     Err(error) if error.is_worth_resending() && caller.still_waits() => {
-                        sleep(PAUSE).await
+                        Box::pin(self.pause()).await
                     }
                     outcome => break outcome,
                 }

@@ -91,6 +91,8 @@ impl Data {
         self.begin_entry(stamp);
         self.reservations.retain(|reservation| Some(reservation.holder) != group.holder);
 
+        self.prefetch(group.batches.iter().flat_map(ClientBatch::located));
+
         let limit = stamp.max_memory;
         let mut undelayed = self.undelayed(&group.batches);
         let mut all = Vec::with_capacity(group.batches.len());

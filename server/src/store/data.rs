@@ -11,7 +11,7 @@ use super::outbox::Outbox;
 use super::record::KeyRecord;
 use super::restore::StagedRestore;
 use super::script_cache::ScriptCache;
-use super::trie::RecordSet;
+use super::trie::{self, RecordSet};
 
 /// The number of databases, as in Redis.
 pub(crate) const DATABASES: usize = 16;
@@ -74,6 +74,17 @@ impl Data {
 
     pub(crate) fn has(&self, database: u8, key: &[u8]) -> bool {
         self.keys(database).get(key).is_some()
+    }
+
+    /// Lets the operations, each in its database, find their keys sooner.
+    pub(crate) fn prefetch<'a, 'b: 'a>(
+        &'a self,
+        operations: impl Iterator<Item = (u8, &'a StoreOperation<'b>)>,
+    ) {
+        trie::prefetch(operations.flat_map(|(database, operation)| {
+            let items = &self.keys(database).items;
+            operation.keys().unwrap_or_default().into_iter().map(move |key| (items, &key[..]))
+        }));
     }
 
     /// When the key ends, if it exists and has an end.

@@ -3,7 +3,10 @@
 //! Places are hashes, so a trie over their digits is balanced by itself. A write copies four or five nodes. In
 //! the ordered map of `rpds` it copied twenty, and the hash map of `rpds` cannot continue at a cursor.
 
+use std::hint::black_box;
 use std::sync::Arc;
+
+use smallvec::SmallVec;
 
 use super::record::{KeyRecord, PLACE_BITS, PLACES, place};
 
@@ -13,6 +16,11 @@ const CHILDREN: usize = 1 << DIGIT_BITS;
 /// A longer leaf becomes a branch, unless all bits of the place are used. With fewer records, the new
 /// branch and its tiny leaves would take more memory than a short key does.
 const LEAF_RECORDS: usize = 24;
+/// [`prefetch`] follows so many keys at a time, and at most so many in all. More would leave the cache again.
+const WALKS: usize = 32;
+const MOST_PREFETCHED: usize = 16_384;
+/// A smaller set is probably in the cache.
+const LARGE_SET: usize = 4_096;
 
 /// Records with different keys.
 #[derive(Clone, Default)]
@@ -234,6 +242,49 @@ impl TrieNode {
     }
 }
 
+/// Brings the records of these keys into the processor's cache, and has no other effect.
+///
+/// A look-up in a large set waits for the memory at each level. This function takes one step for many keys at a
+/// time, so that those waits overlap.
+pub(super) fn prefetch<'a>(keys: impl Iterator<Item = (&'a RecordSet, &'a [u8])>) {
+    let wanted = keys.take(MOST_PREFETCHED).filter(|(set, _)| set.len() >= LARGE_SET);
+    let mut starts = wanted.map(|(set, key)| (place(key), &set.root)).fuse();
+
+    loop {
+        let mut walks: SmallVec<[_; WALKS]> = starts.by_ref().take(WALKS).collect();
+        if walks.len() < 2 {
+            return;
+        }
+
+        let mut bits = PLACE_BITS;
+        while walks.iter().any(|(_, node)| matches!(node, TrieNode::Branch(..))) {
+            bits -= DIGIT_BITS;
+            for (place, node) in &mut walks {
+                if let TrieNode::Branch(children, _) = *node {
+                    *node = &children[digit(*place, bits)];
+                }
+            }
+        }
+
+        // A line of the cache holds at least two places.
+        for (_, leaf) in &walks {
+            for (place, _) in leaf.records().iter().take(LEAF_RECORDS).step_by(2) {
+                black_box(*place);
+            }
+        }
+
+        let found: SmallVec<[_; WALKS]> = walks
+            .iter()
+            .filter_map(|(place, leaf)| {
+                leaf.records().iter().take(LEAF_RECORDS).find(|(other, _)| other == place)
+            })
+            .collect();
+        for (_, record) in found {
+            black_box(record.key());
+        }
+    }
+}
+
 /// The digit of the place above its lowest `bits`.
 fn digit(place: u64, bits: u32) -> usize {
     (place >> bits) as usize % CHILDREN
@@ -299,6 +350,23 @@ mod tests {
             prop_assert!(set.len() == 0 && matches!(set.root, TrieNode::Empty));
             prop_assert_eq!((before.len(), &pairs(before.iter()), &scanned), (expected.len(), &expected, &expected));
         }
+    }
+
+    #[test]
+    fn a_prefetch_ends_for_present_and_absent_keys_at_any_depth() {
+        let names: Vec<_> = (0..2 * LARGE_SET).map(usize::to_le_bytes).collect();
+        let mut set = RecordSet::default();
+        for name in &names[..LARGE_SET] {
+            set.insert(KeyRecord::new(name, b"", None));
+        }
+        // These share all bits of a place, so their leaf is as deep as a leaf can be.
+        for key in 0..40 {
+            set.root.insert(PLACE_BITS, place(&names[0]), KeyRecord::new(&[key], b"", None));
+        }
+
+        let mut asked = 0;
+        prefetch(names.iter().inspect(|_| asked += 1).map(|name| (&set, &name[..])));
+        assert_eq!(asked, names.len());
     }
 
     #[test]
