@@ -18,6 +18,9 @@ use crate::machine::pending::{PendingProposals, Proposal, refuse_unfit};
 use crate::runtime::host::NodeHost;
 use crate::storage::record::{ContentSource, Payload};
 
+/// How often the driver lets other tasks run before it proposes, as long as they bring further proposals.
+const GATHERING_TURNS: usize = 8;
+
 /// The clients that wait for the node, and what all clients see of it.
 pub(crate) struct Clients {
     pub(super) pending: PendingProposals,
@@ -81,14 +84,22 @@ impl<H: NodeHost> Driver<H> {
 
         let is_lone_client =
             self.clients.was_lone_proposal && taken.len() == 1 && self.clients.pending.len() == 0;
-        if !is_lone_client {
-            tokio::task::yield_now().await;
-        }
 
-        while taken.len() < most
-            && let Ok(proposal) = self.inputs.proposals.try_recv()
-        {
-            taken.push(proposal);
+        // The state machine's thread may still be answering clients, so each turn can bring more.
+        for _ in 0..GATHERING_TURNS {
+            if !is_lone_client {
+                tokio::task::yield_now().await;
+            }
+
+            let before = taken.len();
+            while taken.len() < most
+                && let Ok(proposal) = self.inputs.proposals.try_recv()
+            {
+                taken.push(proposal);
+            }
+            if taken.len() == before || taken.len() == most {
+                break;
+            }
         }
         self.clients.was_lone_proposal = taken.len() == 1;
     }
