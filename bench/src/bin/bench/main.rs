@@ -55,7 +55,7 @@ struct Arguments {
     /// Measures only what the scrub costs, in runs of half that length.
     #[arg(long, group = "only")]
     scrub: bool,
-    /// Measures only typed writes beside untyped ones.
+    /// Measures only typed writes and reads, and writes in a session, beside plain ones.
     #[arg(long, group = "only")]
     typed: bool,
     /// Measures only what a further group costs in one process.
@@ -115,7 +115,7 @@ async fn main() -> Result<(), Failure> {
 
     eprintln!("measuring the cost of verification, in {} turns", verify::TURNS);
     let verify = verify::cost(folder.path(), span).await?;
-    eprintln!("measuring typed writes");
+    eprintln!("measuring typed calls and sessions");
     let typed = typed::cost(folder.path(), span).await?;
 
     Report { all, limits: [before, after], verify, typed, peak, load: machine::load() }.print(json);

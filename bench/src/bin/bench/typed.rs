@@ -1,22 +1,24 @@
-//! Compares typed writes with untyped proposals. Two clusters take turns, so that a change in the machine's load
-//! hits both alike.
+//! Compares typed writes and reads, and writes in a session, with the plain calls of a `Handle`. The two sides take
+//! turns, so that a change in the machine's load hits both alike.
 
 use std::collections::VecDeque;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::{Replica, State, TypedMachine};
+use quorate::{Handle, ReadLevel, Replica, Session, State, TypedMachine};
 use quorate_bench::cluster::{Cluster, RING};
-use quorate_bench::load::{COMMAND, LoadClient};
+use quorate_bench::load::{self, LoadClient};
 use quorate_bench::median;
 use serde::{Deserialize, Serialize};
 
-use crate::load::{Kind, measure};
 use crate::{Failure, leased};
 
-const TASKS: [usize; 2] = [64, 1_000];
+/// The tasks, and the bytes of each command.
+const WRITERS: [(usize, usize); 4] = [(1, 256), (64, 256), (1_000, 256), (16, 32 << 10)];
+const READERS: [usize; 2] = [1, 64];
 
-/// How often each cluster is measured, and for what part of a measurement's length.
+/// How often each side is measured, and for what part of a measurement's length.
 const TURNS: usize = 5;
 const PART: u32 = 4;
 
@@ -34,68 +36,128 @@ impl State for TypedRing {
     }
 }
 
+/// What a task repeats. Each read asks a quorum.
 #[derive(Clone)]
-struct TypedWriter(Replica<TypedRing>);
+enum Call {
+    PlainWrite(Handle, Arc<str>),
+    SessionWrite(Handle, Arc<Session>, Arc<str>),
+    TypedWrite(Replica<TypedRing>, Arc<str>),
+    PlainRead(Handle),
+    TypedRead(Replica<TypedRing>),
+}
 
-impl LoadClient for TypedWriter {
+impl Call {
+    fn name(&self) -> &'static str {
+        match self {
+            Call::PlainWrite(..) => "plain write",
+            Call::SessionWrite(..) => "write in a session",
+            Call::TypedWrite(..) => "typed write",
+            Call::PlainRead(_) => "plain read",
+            Call::TypedRead(_) => "typed read",
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Call::PlainWrite(_, text)
+            | Call::SessionWrite(.., text)
+            | Call::TypedWrite(_, text) => text.len(),
+            Call::PlainRead(_) | Call::TypedRead(_) => 0,
+        }
+    }
+}
+
+impl LoadClient for Call {
     async fn perform(&self) -> Result<(), Failure> {
-        Ok(self.0.write(str::from_utf8(COMMAND)?.to_owned()).await?)
+        match self {
+            Call::PlainWrite(leader, text) => drop(leader.propose(text.as_bytes()).await?),
+            Call::SessionWrite(leader, session, text) => {
+                drop(session.propose(leader, text.as_bytes()).await?);
+            }
+            Call::TypedWrite(replica, text) => replica.write(text.to_string()).await?,
+            Call::PlainRead(leader) => drop(leader.read(ReadLevel::ReadIndex).await?),
+            Call::TypedRead(replica) => drop(replica.read(|ring| ring.0.len()).await?),
+        }
+        Ok(())
     }
 }
 
 /// One line of the results. The rates and their ratio are medians of the turns.
 #[derive(Serialize)]
 pub(crate) struct TypedCost {
+    call: &'static str,
     tasks: usize,
-    typed_per_second: f64,
-    untyped_per_second: f64,
+    bytes: usize,
+    per_second: f64,
+    plain_per_second: f64,
     ratio: f64,
-    entries_per_write: f64,
 }
 
+/// The worst ratio comes first.
 pub(crate) async fn cost(folder: &Path, span: Duration) -> Result<Vec<TypedCost>, Failure> {
     let untyped = Cluster::open(&folder.join("untyped"), leased).await?;
     let typed =
         Cluster::open_with::<TypedMachine<TypedRing>>(&folder.join("typed"), leased).await?;
     let span = span / PART;
 
+    let leader = untyped.handle(untyped.leader().await?)?;
+    let session = Arc::new(leader.open_session().await?);
+    let typed_leader = typed.handle(typed.leader().await?)?;
+    let replica = Replica::of(&typed_leader).ok_or("the machine has another type")?;
+
     let mut lines = Vec::new();
-    for tasks in TASKS {
-        let leader = typed.handle(typed.leader().await?)?;
-        let writer = TypedWriter(Replica::of(&leader).ok_or("the machine has another type")?);
-        let first = leader.vitals().now().last;
+    for (tasks, bytes) in WRITERS {
+        let text = Arc::from("7".repeat(bytes));
+        let plain = Call::PlainWrite(leader.clone(), Arc::clone(&text));
+        let in_session =
+            Call::SessionWrite(leader.clone(), Arc::clone(&session), Arc::clone(&text));
 
-        let mut writes = 0;
-        let mut turns = Vec::new();
-        for _ in 0..TURNS {
-            let with = quorate_bench::load::measure(writer.clone(), tasks, span, || 0).await?;
-            let without =
-                measure(&untyped, untyped.leader().await?, Kind::Proposal, tasks, span).await?;
-            writes += with.took.len();
-            turns.push((with.rate, without.rate));
+        for call in [in_session, Call::TypedWrite(replica.clone(), text)] {
+            lines.push(compare(&call, &plain, tasks, span).await?);
         }
-
-        lines.push(TypedCost {
-            tasks,
-            typed_per_second: median(turns.iter().map(|(typed, _)| *typed).collect()),
-            untyped_per_second: median(turns.iter().map(|(_, untyped)| *untyped).collect()),
-            ratio: median(turns.iter().map(|(typed, untyped)| typed / untyped).collect()),
-            entries_per_write: (leader.vitals().now().last.0 - first.0) as f64 / writes as f64,
-        });
+    }
+    for tasks in READERS {
+        let call = Call::TypedRead(replica.with_read_level(ReadLevel::ReadIndex));
+        lines.push(compare(&call, &Call::PlainRead(leader.clone()), tasks, span).await?);
     }
 
     untyped.close().await;
     typed.close().await;
+    lines.sort_by(|one, other| one.ratio.total_cmp(&other.ratio));
     Ok(lines)
 }
 
+async fn compare(
+    call: &Call,
+    plain: &Call,
+    tasks: usize,
+    span: Duration,
+) -> Result<TypedCost, Failure> {
+    eprintln!("{} with {tasks} tasks", call.name());
+    let mut turns = Vec::new();
+    for _ in 0..TURNS {
+        let own = load::measure(call.clone(), tasks, span, || 0).await?;
+        let other = load::measure(plain.clone(), tasks, span, || 0).await?;
+        turns.push((own.rate, other.rate));
+    }
+
+    Ok(TypedCost {
+        call: call.name(),
+        tasks,
+        bytes: call.bytes(),
+        per_second: median(turns.iter().map(|(own, _)| *own).collect()),
+        plain_per_second: median(turns.iter().map(|(_, other)| *other).collect()),
+        ratio: median(turns.iter().map(|(own, other)| own / other).collect()),
+    })
+}
+
 pub(crate) fn print(lines: &[TypedCost]) {
-    println!("typed writes beside proposals without a session (medians of {TURNS} turns):");
-    println!("  tasks  typed a second  untyped a second  ratio  entries per typed write");
+    println!("typed calls and sessions beside plain calls (medians of {TURNS} turns):");
+    println!("call                 tasks   bytes   a second      plain  ratio");
     for it in lines {
         println!(
-            "{:>7} {:>15.0} {:>17.0} {:>6.2} {:>24.4}",
-            it.tasks, it.typed_per_second, it.untyped_per_second, it.ratio, it.entries_per_write
+            "{:<18} {:>7} {:>7} {:>10.0} {:>10.0} {:>6.2}",
+            it.call, it.tasks, it.bytes, it.per_second, it.plain_per_second, it.ratio
         );
     }
 }
