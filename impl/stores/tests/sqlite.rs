@@ -161,6 +161,11 @@ fn the_founders_and_the_export_of_release_16_open_with_each_row_once() {
     opens_with_each_row_once("548223e5");
 }
 
+#[test]
+fn the_founders_and_the_export_of_release_17_open_with_each_row_once() {
+    opens_with_each_row_once("1d28efbd");
+}
+
 /// `impl/tests/samples/README.md` describes the sample.
 fn opens_with_each_row_once(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
