@@ -184,6 +184,10 @@ fn the_script_for_certificates_keeps_its_authority_and_hides_its_keys() {
         assert_eq!(std::fs::metadata(path(key)).expect("it exists").mode() & 0o077, 0);
     }
 
+    let mut inside = Command::new(format!("{DEPLOY}/quorate-certify"));
+    let inside = inside.args(["shop", "operator"]).current_dir(path("")).output().expect("it runs");
+    assert_eq!((inside.status.code(), path("shop").exists()), (Some(1), false));
+
     std::fs::remove_file(path("authority.key")).expect("it exists");
     assert_eq!((certify("shop node-1"), files()), (Some(1), first));
 }
