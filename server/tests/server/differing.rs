@@ -132,7 +132,10 @@ fn a_node_with_swapped_values_refuses_its_clients_until_it_is_replaced() {
         cluster.metric(4, "quorate_compared_index").filter(|it| *it > 0.0)
     });
     assert_eq!(Client::new(cluster.port(4)).insist("GET payer"), "$5\r\nalice\r\n");
-    assert_eq!(cluster.metric(4, "quorate_differing_members"), Some(0.0));
+    // The new node may have taken part in a comparison while node 3 was still a member.
+    eventually("the removed node no longer counts", || {
+        cluster.metric(4, "quorate_differing_members").filter(|it| *it == 0.0)
+    });
 }
 
 #[test]
