@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 90
     # The gate needs Debian and root. Its tests create network namespaces, mount disks and trace processes.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       # Otherwise the container would not see the loop devices that the tests create.
       volumes: ["/dev:/dev"]
@@ -31,7 +31,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

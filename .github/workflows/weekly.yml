@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 200
     # The stages need Debian and root. The campaign creates network namespaces and mounts disks.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       # Otherwise the container would not see the loop devices that the campaign's disks create.
       volumes: ["/dev:/dev"]

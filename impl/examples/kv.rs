@@ -4,7 +4,6 @@ use quorate::tcp::{Addresses, ClusterId, Security};
 use quorate::{
     Begin, Command, Handle, NodeId, ReadLevel, Response, Session, Site, StateMachine, TcpNode,
 };
-use std::convert::Infallible;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +59,7 @@ fn main() -> std::process::ExitCode {
 }
 
 #[tokio::main]
-pub(crate) async fn run(args: &[String]) -> Result<Infallible, Box<dyn std::error::Error>> {
+pub(crate) async fn run(args: &[String]) -> Result<!, Box<dyn std::error::Error>> {
     let [id, directory, clients, list @ ..] = args else { return Err(USAGE.into()) };
     let id = NodeId(id.parse().map_err(|_| format!("{id} is not an id, a number. {USAGE}"))?);
     let mut peers = std::collections::BTreeMap::new();

@@ -54,12 +54,12 @@ fn envelope() -> Vec<u8> {
     let body = Body::AppendEntries { prev, entries: Entries::default(), leader_commit: Index(1) };
     let envelope =
         Envelope { from: NodeId(1), to: NodeId(2), message: Message::new(Term(1), body) };
-    postcard::to_allocvec(&envelope).expect("the value can be encoded")
+    postcard::to_vec(&envelope).expect("the value can be encoded")
 }
 
 fn decoding_a_frame_takes_memory_in_proportion_to_its_length() {
     let honest = envelope();
-    let huge = postcard::to_allocvec(&(u64::MAX >> 8)).expect("the value can be encoded");
+    let huge = postcard::to_vec(&(u64::MAX >> 8)).expect("the value can be encoded");
     // Replaces each byte by a number. It may then be the number of runs, of configurations or of
     // records.
     for count in [huge, vec![100], vec![0xE8, 7]] {
@@ -75,8 +75,8 @@ fn decoding_a_frame_takes_memory_in_proportion_to_its_length() {
     assert!(takes(&bytes) <= SLACK);
     // Commands take as much memory as they have bytes.
     let names =
-        [honest, postcard::to_allocvec(&(1_u64, 1_u64, 2_u64)).expect("the value can be encoded")];
-    let shape = postcard::to_allocvec(&(2_u32, 8_000_000_u32)).expect("the value can be encoded");
+        [honest, postcard::to_vec(&(1_u64, 1_u64, 2_u64)).expect("the value can be encoded")];
+    let shape = postcard::to_vec(&(2_u32, 8_000_000_u32)).expect("the value can be encoded");
     let bytes = framed(&[names.concat(), shape].concat(), &vec![7; 8_000_000]);
     let takes = takes(&bytes);
     assert!((8_000_000..8_000_000 + SLACK).contains(&takes), "{takes} bytes");

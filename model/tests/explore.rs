@@ -3,6 +3,7 @@
 
 #![allow(missing_docs)]
 
+use std::assert_matches;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
@@ -469,7 +470,7 @@ fn explore_can_export_a_counterexample_to_a_file() {
     let printed = explore(&["--mutant", "CountsOldVotes", "--export", &text]);
     assert!(printed.ends_with(&format!("written to {text}\n")), "{printed}");
     let written = std::fs::read_to_string(&text).expect("the file exists");
-    assert!(matches!(Regression::parse(&written).map(|it| it.replay()), Ok(Replayed::Violated(7))));
+    assert_matches!(Regression::parse(&written).map(|it| it.replay()), Ok(Replayed::Violated(7)));
     explore(&["--mutant", "CountsOldVotes", "--export", &json]);
     let written = std::fs::read_to_string(&json).expect("the file exists");
     let document: serde_json::Value = serde_json::from_str(&written).expect("JSON");

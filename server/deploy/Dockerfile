@@ -1,5 +1,5 @@
 # The key-value server. docs/operate/kubernetes.md says how to build and use this image.
-FROM rust:1.90-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked -p quorate-server

@@ -26,36 +26,43 @@ macro_rules! quantity {
 quantity!(
     /// A server's identity. Never reuse a `NodeId`: a server with an empty disk needs a new one
     /// (thesis §3.8).
-    NodeId, "n"
+    NodeId,
+    "n"
 );
 quantity!(
     /// A period with at most one leader, numbered in ascending order (thesis §3.3).
-    Term, "t"
+    Term,
+    "t"
 );
 quantity!(
     /// A position in the log. The first entry has index 1; index 0 stands for the empty log.
-    Index, "i"
+    Index,
+    "i"
 );
 quantity!(
     /// A point on one node's own monotonic clock. The driver chooses the unit: nanoseconds in
     /// production, ticks in the model. Compare only instants of the same clock.
-    Instant, "@"
+    Instant,
+    "@"
 );
 quantity!(
     /// A span of time on a node's own clock, in the unit of [`Instant`].
-    Duration, "+"
+    Duration,
+    "+"
 );
 quantity!(
     /// The number of a write. A node numbers its writes from 1, and they reach the disk in that
     /// order. 0 means "before the first write".
-    WriteId, "w"
+    WriteId,
+    "w"
 );
 
 quantity!(
     /// A driver's name for a read. Use each token once: a retry needs a new token, and so does a
     /// read after a restart. A late answer to the first attempt would otherwise be taken for an
     /// answer to the second (rule R7).
-    Token, "r"
+    Token,
+    "r"
 );
 
 impl Term {

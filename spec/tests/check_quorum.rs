@@ -1,6 +1,8 @@
 //! Check-quorum: a leader that hears from no quorum steps down (thesis §6.2).
 #![allow(clippy::unwrap_used, missing_docs)]
 
+use std::assert_matches;
+
 use crate::common::cluster::Cluster;
 use crate::common::*;
 use quorate_spec::role::Cause;
@@ -206,7 +208,7 @@ fn a_deposed_leader_is_reelected_only_in_a_later_term() {
     assert_eq!(server.role(), RoleName::Follower);
     server.be_elected(&[3]);
     assert_eq!((server.term(), server.terms()), (2, vec![1, 2]));
-    assert!(matches!(server.poll(2).unwrap().message.body, Body::AppendEntries { .. }));
+    assert_matches!(server.poll(2).unwrap().message.body, Body::AppendEntries { .. });
 }
 
 // The leader's own disk (bug H11).

@@ -2,6 +2,8 @@
 //! rules R6 and R8).
 #![allow(clippy::unwrap_used, missing_docs)]
 
+use std::assert_matches;
+
 use crate::common::cluster::Cluster;
 use crate::common::reading::{leader, request, round_trip};
 use crate::common::*;
@@ -300,6 +302,6 @@ fn a_server_that_forwards_a_read_learns_the_commit_index_at_once() {
         assert_eq!(server.poll(reader), None, "no heartbeat is due");
         server.receive(reader, 1, read_index(7));
         let body = request(&mut server, reader).body;
-        assert!(matches!(body, Body::AppendEntries { leader_commit, .. } if leader_commit.0 == 1));
+        assert_matches!(body, Body::AppendEntries { leader_commit, .. } if leader_commit.0 == 1);
     }
 }

@@ -1,6 +1,8 @@
 //! Pre-vote: a server asks whether it could win before it raises its term (thesis §9.6, §4.2.3).
 #![allow(clippy::unwrap_used, missing_docs)]
 
+use std::assert_matches;
+
 use crate::common::cluster::Cluster;
 use crate::common::*;
 use quorate_spec::{Body, Input, Instant, Params, Refusal, RoleName, Term};
@@ -315,6 +317,6 @@ fn a_server_with_a_higher_term_but_shorter_log_cannot_block_elections() {
 fn an_operators_campaign_begins_with_pre_votes() {
     let mut server = voter(&[]);
     server.step(Input::Campaign);
-    assert!(matches!(server.poll(2).unwrap().message.body, Body::PreVote { .. }));
+    assert_matches!(server.poll(2).unwrap().message.body, Body::PreVote { .. });
     assert_eq!(server.term(), 0);
 }

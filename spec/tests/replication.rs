@@ -1,6 +1,8 @@
 //! Replication: which entries a follower accepts, and when a leader commits (thesis §3.5, §3.6).
 #![allow(clippy::unwrap_used, missing_docs)]
 
+use std::assert_matches;
+
 use crate::common::cluster::Cluster;
 use crate::common::*;
 use quorate_spec::{
@@ -33,7 +35,7 @@ fn entries_after_a_missing_or_different_entry_are_refused() {
     for prev in [entry(3, 1), entry(2, 2), entry(9, 2)] {
         let mut server = follower(2, &[1, 1]);
         let answer = outcome(&mut server, 2, append(prev, &[2], 9));
-        assert!(matches!(answer, Body::AppendEntriesReply(AppendOutcome::Conflict { .. })));
+        assert_matches!(answer, Body::AppendEntriesReply(AppendOutcome::Conflict { .. }));
         assert_eq!((server.terms(), server.commit()), (vec![1, 1], 0), "{prev:?}");
     }
 }

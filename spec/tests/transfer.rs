@@ -1,6 +1,8 @@
 //! Leadership transfer (thesis §3.10, §4.2.3, §6.4.1).
 #![allow(clippy::unwrap_used, missing_docs)]
 
+use std::assert_matches;
+
 use crate::common::cluster::Cluster;
 use crate::common::*;
 use quorate_spec::role::Cause;
@@ -71,7 +73,7 @@ fn a_target_that_lags_gets_the_missing_entries_first() {
     server.sync();
     server.step(transfer_to(2));
     let entries = request(&mut server, 2);
-    assert!(matches!(&entries.body, Body::AppendEntries { entries, .. } if !entries.is_empty()));
+    assert_matches!(&entries.body, Body::AppendEntries { entries, .. } if !entries.is_empty());
     assert!(!server.leadership().handed_over);
     server.now += HEARTBEAT;
     assert!(!tells(&mut server, 2), "the target may lack some entries");

@@ -11,7 +11,7 @@ fn travelled(message: &Message) -> Message {
 }
 
 fn bytes(message: &Message) -> Vec<u8> {
-    postcard::to_allocvec(message).unwrap()
+    postcard::to_vec(message).unwrap()
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(crate) enum Change<'a, E, V> {
 
 impl<E: Serialize, V: Serialize> Change<'_, E, V> {
     pub(crate) fn bytes(&self) -> io::Result<Vec<u8>> {
-        postcard::to_stdvec(self).map_err(io::Error::other)
+        postcard::to_vec(self).map_err(io::Error::other)
     }
 }
 

@@ -50,7 +50,7 @@ impl WeakHandle {
     pub(super) async fn answer_founder(&self, from: NodeId, letter: FounderLetter) -> Vec<u8> {
         // The asking founder finds a discord in the answer too, and logs it.
         let _ = self.hear_founder(from, letter).await;
-        let answer = self.founders.as_ref().map(|it| postcard::to_allocvec(&it.letter()));
+        let answer = self.founders.as_ref().map(|it| postcard::to_vec(&it.letter()));
         answer.and_then(Result::ok).unwrap_or_default()
     }
 

@@ -223,7 +223,8 @@ mod tests {
 
     /// A follower sends these bytes to its leader, in protocol 5.
     #[test]
-    fn the_bytes_of_a_change_and_of_its_errors_never_change() -> Result<(), postcard::Error> {
+    fn the_bytes_of_a_change_and_of_its_errors_never_change()
+    -> Result<(), Box<dyn std::error::Error>> {
         let change =
             MemberChange::new().add_learner(NodeId(4), "a:1").promote(NodeId(3)).remove(NodeId(2));
         assert_eq!(after(&change), Ok((vec![1, 3], vec![4])));
@@ -243,7 +244,7 @@ mod tests {
             MemberError::Replaced,
             MemberError::OutcomeUnknown,
         ];
-        assert_eq!(postcard::to_allocvec(&errors)?, b"\x00\x01a\x01\x04\x01b\x02\x03\x04");
+        assert_eq!(postcard::to_vec(&errors)?, b"\x00\x01a\x01\x04\x01b\x02\x03\x04");
         Ok(())
     }
 }

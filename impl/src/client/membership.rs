@@ -154,15 +154,15 @@ const INSISTS: u8 = 1;
 
 impl Errand {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = postcard::to_allocvec(self).expect("all lengths are known");
+        let mut bytes = postcard::to_vec(self).expect("all lengths are known");
         if matches!(self, Errand::Change(change) if change.insists) {
             bytes.push(INSISTS);
         }
         bytes
     }
 
-    fn from_bytes(bytes: &[u8]) -> postcard::Result<Errand> {
-        Ok(match postcard::take_from_bytes(bytes)? {
+    fn from_bytes(bytes: &[u8]) -> Option<Errand> {
+        Some(match postcard::take_from_bytes(bytes).ok()? {
             (Errand::Change(change), [INSISTS]) => Errand::Change(change.even_if_writes_stop()),
             (errand, _) => errand,
         })
@@ -312,23 +312,23 @@ impl WeakHandle {
     async fn answer(self, question: Question) {
         let leads = self.view.borrow().leader == Some(self.id);
         let outcome = match Errand::from_bytes(&question.bytes) {
-            Ok(Errand::Fitness(committed)) => {
+            Some(Errand::Fitness(committed)) => {
                 let is_fit = self.is_fit(question.from, committed);
                 return question.answer([u8::from(is_fit)]);
             }
-            Ok(Errand::Snapshot(lack)) => {
+            Some(Errand::Snapshot(lack)) => {
                 let answer = self.supply(question.from, lack).await;
                 return question.answer(answer);
             }
-            Ok(Errand::Founder(letter)) => {
+            Some(Errand::Founder(letter)) => {
                 let answer = self.answer_founder(question.from, letter).await;
                 return question.answer(answer);
             }
-            Ok(Errand::Promise) => return question.answer(self.name_promise()),
+            Some(Errand::Promise) => return question.answer(self.name_promise()),
             _ if !leads => Err(MemberError::NoLeader),
             _ if !self.members.contains(question.from) => Err(not_a_member(question.from)),
-            Ok(Errand::Change(change)) => self.make(&change).await,
-            Err(_) => Err(MemberError::Refused("the leader cannot read the change".to_owned())),
+            Some(Errand::Change(change)) => self.make(&change).await,
+            None => Err(MemberError::Refused("the leader cannot read the change".to_owned())),
         };
 
         // The asking node would take `Stopped` for its own stop.
@@ -336,7 +336,7 @@ impl WeakHandle {
             Err(MemberError::Stopped) => Err(MemberError::NoLeader),
             outcome => outcome,
         };
-        question.answer(postcard::to_allocvec(&outcome).expect("all lengths are known"));
+        question.answer(postcard::to_vec(&outcome).expect("all lengths are known"));
     }
 
     /// Makes the change on this node.

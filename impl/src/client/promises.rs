@@ -58,7 +58,7 @@ impl WeakHandle {
     pub(super) fn name_promise(&self) -> Vec<u8> {
         let term = self.view.borrow().term;
         let reply: Reply = Ok(PromiseAnswer { promise: self.promise, term });
-        postcard::to_allocvec(&reply).expect("all lengths are known")
+        postcard::to_vec(&reply).expect("all lengths are known")
     }
 }
 

@@ -1,7 +1,6 @@
 //! Reads data that is not in memory, on threads that may wait for the disk.
 
 use std::any::Any;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use quorate_spec::Index;
@@ -23,7 +22,7 @@ pub(crate) struct SegmentReader<D: DiskFolder> {
     /// hangs, so repeated retries could otherwise use up all threads.
     pub(super) turns: Arc<Semaphore>,
     pub(super) _directory: Arc<dyn Any + Send + Sync>,
-    pub(super) _busy: mpsc::Sender<Infallible>,
+    pub(super) _busy: mpsc::Sender<!>,
 }
 
 // A derived implementation would require that `D::File` can be cloned.

@@ -3,7 +3,6 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
@@ -44,7 +43,7 @@ pub(crate) struct LogStorage<D: DiskFolder> {
     /// The scrub has this only while it works on a file.
     files: Arc<dyn StoredFiles>,
     /// Closes when no read is under way any more.
-    idle: tokio::sync::mpsc::Receiver<Infallible>,
+    idle: tokio::sync::mpsc::Receiver<!>,
     pub(super) jobs: quorate_sync::Sender<Job>,
     states: mpsc::Sender<MachineState>,
     /// Closes when the writer ends, even after a panic.

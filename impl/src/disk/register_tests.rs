@@ -1,5 +1,6 @@
 //! Tests the register of peers with its file on a real disk.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -94,7 +95,7 @@ fn a_founder_needs_all_confirmations_again_after_a_restart()
 fn a_register_in_memory_remembers_peers() {
     let register = Register::default();
     assert_eq!((register.own(), register.is_on_disk()), (None, false));
-    assert!(matches!(register.meet(ONE, directory(5)), Ok(DirectoryMatch::No)));
+    assert_matches!(register.meet(ONE, directory(5)), Ok(DirectoryMatch::No));
     assert_eq!(register.clone().judge(ONE, directory(6)), DirectoryMatch::Other);
 }
 
@@ -116,7 +117,7 @@ fn a_damaged_or_missing_register_is_refused() -> Result<(), Box<dyn std::error::
     fs::write(&path, &whole)?;
     open(&path, &OWN)?;
     let of_another = open(&path, &DirectoryIdentity { incarnation: 5, ..OWN });
-    assert!(matches!(of_another, Err(OpenError::Damaged { .. })));
+    assert_matches!(of_another, Err(OpenError::Damaged { .. }));
     fs::remove_file(&path)?;
     let missing = open(&path, &OWN);
     assert!(missing.is_err_and(|error| error.to_string().contains("it is missing")));
@@ -131,7 +132,7 @@ fn a_peer_is_known_only_once_it_is_on_disk() -> Result<(), Box<dyn std::error::E
     // This folder keeps the register from writing its file.
     let in_the_way = path.with_extension("new");
     fs::create_dir(&in_the_way)?;
-    assert!(matches!(register.meet(TWO, directory(6)), Err(NotNoted::Disk(_))));
+    assert_matches!(register.meet(TWO, directory(6)), Err(NotNoted::Disk(_)));
     assert_eq!(register.judge(TWO, directory(6)), DirectoryMatch::No);
     assert_eq!(register.judge(ONE, directory(5)), DirectoryMatch::Same);
     fs::remove_dir(&in_the_way)?;
@@ -145,7 +146,7 @@ fn a_closed_register_is_never_written_again() -> Result<(), Box<dyn std::error::
     let folder = tempfile::tempdir()?;
     let (path, register) = fresh(folder.path())?;
     drop(OnDisk(register.clone()));
-    assert!(matches!(register.meet(ONE, directory(5)), Err(NotNoted::Stopped)));
+    assert_matches!(register.meet(ONE, directory(5)), Err(NotNoted::Stopped));
     assert_eq!(open(&path, &OWN)?.count(|_| true), 0);
     Ok(())
 }
@@ -166,7 +167,7 @@ fn an_operator_can_remove_an_id_while_the_node_is_stopped() -> Result<(), Box<dy
     let register = open(&path, &own)?;
     register.meet(ONE, directory(5))?;
     register.meet(TWO, None)?;
-    assert!(matches!(forget(folder.path(), ONE), Err(OpenError::InUse(_))));
+    assert_matches!(forget(folder.path(), ONE), Err(OpenError::InUse(_)));
     drop(running);
     assert!(forget(folder.path(), ONE)?);
     assert!(!forget(folder.path(), ONE)?, "the node was already removed");
@@ -184,6 +185,6 @@ fn an_operator_can_remove_an_id_while_the_node_is_stopped() -> Result<(), Box<dy
 fn removing_an_id_reports_a_damaged_identity_file() -> Result<(), Box<dyn std::error::Error>> {
     let folder = tempfile::tempdir()?;
     fs::write(folder.path().join("identity"), [0xff; 40])?;
-    assert!(matches!(forget(folder.path(), ONE), Err(OpenError::Damaged { .. })));
+    assert_matches!(forget(folder.path(), ONE), Err(OpenError::Damaged { .. }));
     Ok(())
 }

@@ -6,7 +6,6 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
@@ -387,7 +386,7 @@ pub(crate) struct StateWriter<D> {
     pub(crate) queue: mpsc::Receiver<MachineState>,
     pub(super) _directory: Arc<dyn Any + Send + Sync>,
     pub(crate) jobs: quorate_sync::Sender<Job>,
-    pub(super) _busy: tokio::sync::mpsc::Sender<Infallible>,
+    pub(super) _busy: tokio::sync::mpsc::Sender<!>,
 }
 
 impl<D: DiskFolder> StateWriter<D> {

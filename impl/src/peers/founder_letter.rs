@@ -105,14 +105,14 @@ mod tests {
     const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
     #[test]
-    fn the_bytes_of_a_letter_never_change() -> postcard::Result<()> {
+    fn the_bytes_of_a_letter_never_change() -> Result<(), Box<dyn std::error::Error>> {
         let letter = FounderLetter {
             fingerprint: NonZeroU16::new(5),
             offer: Some(vec![6]),
             directories: [(NodeId(7), 8)].into(),
             has_begun: true,
         };
-        assert_eq!(postcard::to_allocvec(&letter)?, [1, 5, 1, 1, 6, 1, 7, 8, 1]);
+        assert_eq!(postcard::to_vec(&letter)?, [1, 5, 1, 1, 6, 1, 7, 8, 1]);
         Ok(())
     }
 

@@ -72,9 +72,9 @@ impl Introduction {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let bytes = match (&self.testimony, self.timing) {
             (Some(testimony), Some(timing)) => {
-                postcard::to_allocvec(&(self, testimony, timing, &testimony.evidence))
+                postcard::to_vec(&(self, testimony, timing, &testimony.evidence))
             }
-            _ => postcard::to_allocvec(self),
+            _ => postcard::to_vec(self),
         };
         bytes.expect("all lengths are known")
     }

@@ -78,10 +78,9 @@ thread_local! {
 impl Safeguard {
     /// Always true outside the crate's own tests.
     pub(crate) fn is_on(self) -> bool {
-        #[cfg(test)]
-        if REMOVED.get() == Some(self) {
-            return false;
+        cfg_select! {
+            test => REMOVED.get() != Some(self),
+            _ => true,
         }
-        true
     }
 }

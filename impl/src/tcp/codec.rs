@@ -14,7 +14,6 @@
 use std::io::Read;
 use std::sync::Arc;
 
-use postcard::ser_flavors::Flavor;
 use quorate_spec::{AppendOutcome, Body, EntryId, Envelope, Index, Message, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -254,31 +253,10 @@ fn is_plausible(message: &Message) -> bool {
 /// Appends a value in postcard's format.
 pub(crate) fn put(value: &impl Serialize, to: &mut Vec<u8>) -> Result<(), WireError> {
     // Fails only for values whose length is unknown, and there are none here.
-    postcard::serialize_with_flavor(value, BufferAppender(to)).map_err(|_| WireError::Malformed)
+    postcard::serialize_with_flavor(value, to).map_err(|_| WireError::Malformed)
 }
 
 /// Decodes a value. Also returns the bytes after it.
 pub(crate) fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), WireError> {
     postcard::take_from_bytes(bytes).map_err(|_| WireError::Malformed)
-}
-
-/// Lets postcard append to a buffer.
-struct BufferAppender<'a>(&'a mut Vec<u8>);
-
-impl Flavor for BufferAppender<'_> {
-    type Output = ();
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
 }

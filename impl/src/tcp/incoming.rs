@@ -1,6 +1,5 @@
 //! Serves the connections that other nodes open: the handshake, then packets, letters or snapshots.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -327,7 +326,7 @@ async fn receive_packets(
     shared: &TransportState,
     mut frames: FrameReader<ReadHalf<Stream>>,
     from: NodeId,
-) -> Result<Infallible, Fault> {
+) -> Result<!, Fault> {
     let mut addresses = Locations::new();
     loop {
         match next_frame(shared, &mut frames, from, LongFrame::Packet).await? {
@@ -346,7 +345,7 @@ async fn receive_letters(
     shared: &TransportState,
     mut frames: FrameReader<ReadHalf<Stream>>,
     from: NodeId,
-) -> Result<Infallible, Fault> {
+) -> Result<!, Fault> {
     loop {
         // Long packets must not wait for letters, so letters leave half of the room to them.
         match next_frame(shared, &mut frames, from, LongFrame::Letter).await? {
@@ -402,7 +401,7 @@ async fn with_pongs(
     limits: &NetLimits,
     version: u8,
     mut writer: WriteHalf<Stream>,
-    receive: impl Future<Output = Result<Infallible, Fault>>,
+    receive: impl Future<Output = Result<!, Fault>>,
 ) -> Fault {
     let pong = frame::bare(version, FrameKind::Pong);
     let pongs = async {

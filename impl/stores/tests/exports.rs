@@ -1,5 +1,6 @@
 //! A handle exports the state after one entry, and a new cluster is founded from that file.
 
+use std::assert_matches;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex, mpsc};
@@ -230,7 +231,7 @@ async fn an_endless_export_delays_no_write_and_ends_with_its_caller_or_its_node(
     propose(&node, "meanwhile").await;
     soon("the node stops", node.shutdown()).await;
     let outcome = second.await.expect("the task ends");
-    assert!(matches!(outcome, Err(ExportError::Read(_))), "{outcome:?}");
+    assert_matches!(outcome, Err(ExportError::Read(_)));
     assert_eq!(files(&place), 1, "only the directory is left");
 }
 

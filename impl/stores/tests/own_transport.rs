@@ -1,5 +1,6 @@
 //! Nodes with a `DiskStorage` and a transport that the program has put together.
 
+use std::assert_matches;
 use std::fs;
 use std::sync::Arc;
 
@@ -129,7 +130,7 @@ async fn an_emptied_node_is_refused_and_its_own_directory_is_not() {
         fs::rename(&directory, founders.place.path("empty")).expect("it exists");
         fs::rename(&kept, &directory).expect("it exists");
         let again = founders.create(3, &blank()).await.err();
-        assert!(matches!(again, Some(NodeError::AlreadyThere(_))), "{again:?}");
+        assert_matches!(again, Some(NodeError::AlreadyThere(_)));
         // An earlier release wrote no origin.
         fs::remove_file(directory.join("origin")).expect("it exists");
         nodes.push(founders.start(options(3), &blank()).await.expect("it has its votes"));

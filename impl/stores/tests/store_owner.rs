@@ -1,5 +1,7 @@
 //! A durable store belongs to one directory of one cluster.
 
+use std::assert_matches;
+
 use quorate::{Begin, DurableState, NodeError, Site, StartError};
 
 use crate::durable::{self, compact, tar};
@@ -40,7 +42,7 @@ async fn a_node_refuses_the_store_of_its_peer() {
         node.shutdown().await;
     }
     let error = place.try_open((2, builder(2)), place.store(1)).await.expect_err("it is node 1's");
-    assert!(matches!(error, NodeError::Start(StartError::WrongStore(_))), "{error:?}");
+    assert_matches!(error, NodeError::Start(StartError::WrongStore(_)));
     assert!(error.to_string().contains("its checkpoint names node 1"), "{error}");
 }
 

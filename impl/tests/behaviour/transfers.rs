@@ -1,5 +1,7 @@
 //! Leadership transfers that succeed, are refused, or are given up.
 
+use std::assert_matches;
+
 use quorate::{Limits, ProposeError, ReadLevel, TransferError};
 use quorate_spec::message::Kind;
 use quorate_spec::{Body, Duration, Index, NodeId, Refusal};
@@ -189,5 +191,5 @@ async fn a_transfer_has_an_unknown_outcome_if_the_node_stops() {
     let outcome =
         soon("the transfer is answered", transfer).await.expect("the task does not panic");
     assert_eq!(outcome, Err(TransferError::OutcomeUnknown));
-    assert!(matches!(handle.transfer(PEER).await, Err(TransferError::Stopped(_))));
+    assert_matches!(handle.transfer(PEER).await, Err(TransferError::Stopped(_)));
 }

@@ -1,5 +1,6 @@
 //! An upgrade drops stored data only if the program declares that, and no message quotes the data.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use quorate::{NodeError, Replica, StartError, State, StateMachine, TypedMachine};
@@ -75,7 +76,7 @@ async fn a_renamed_field_keeps_its_jobs_unless_the_program_drops_them() -> Outco
 
     let refused = Replica::<Renamed<false>>::open(builder(1), site(folder.path())).await;
     let refused = refused.expect_err("all jobs would be gone");
-    assert!(matches!(refused, NodeError::Start(StartError::OtherType { .. })), "{refused:?}");
+    assert_matches!(refused, NodeError::Start(StartError::OtherType { .. }));
     let why = refused.to_string();
     for words in ["the field `open`", "serde(rename", "DROPPED_FIELDS"] {
         assert!(why.contains(words), "{why}");

@@ -1,5 +1,6 @@
 //! The leader's task, writes that count only in one term, and the view of a stopped node.
 
+use std::assert_matches;
 use std::sync::{Arc, Barrier};
 
 use quorate::memory::{MemoryDisk, Network};
@@ -112,7 +113,7 @@ async fn a_command_that_is_under_way_while_its_node_is_elected_again_is_refused(
     }
     leads_after(term).await;
     resume.wait();
-    assert!(matches!(late.await?, Err(ProposeError::NotLeader { .. })));
+    assert_matches!(late.await?, Err(ProposeError::NotLeader { .. }));
     Ok(())
 }
 

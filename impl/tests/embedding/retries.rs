@@ -1,5 +1,6 @@
 //! Advice to retry is true, an applied command's answer reaches its caller, and a shutdown lets writes finish.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use quorate::testing::NoState;
@@ -93,7 +94,7 @@ async fn a_shutdown_lets_the_writes_in_flight_finish_and_refuses_later_ones() ->
         let mut applied = 0;
         for [first, second] in writers.join_all().await {
             assert!(first.is_ok(), "{first:?}");
-            assert!(matches!(second, Ok(_) | Err(ReplicaError::Stopped)), "{second:?}");
+            assert_matches!(second, Ok(_) | Err(ReplicaError::Stopped));
             applied += 1 + usize::from(second.is_ok());
         }
         assert_eq!(nodes[2].read(|sum| sum.0).await?, applied);

@@ -1,5 +1,6 @@
 //! Typed writes count once, and their errors say whether anything happened.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -135,7 +136,7 @@ async fn a_good_command_gets_its_stamp_and_a_bad_one_never_reaches_the_log() -> 
     }
     let (session, before) = (handle.open_session().await?, entries(&handle));
     for bad in [Request::OneWay, Request::AboveTheProgram, Request::Text("a".repeat(200_000))] {
-        assert!(matches!(node.write(bad).await, Err(ReplicaError::BadCommand(_))));
+        assert_matches!(node.write(bad).await, Err(ReplicaError::BadCommand(_)));
     }
     assert_eq!(node.handle().propose("raw").await, Err(ProposeError::Unreadable));
     assert_eq!(session.propose(&handle, [0; 100_000]).await, Err(ProposeError::Unreadable));

@@ -1,5 +1,6 @@
 //! A leader on a real disk keeps its log while a new member gets a snapshot, or says why it cannot.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -103,7 +104,7 @@ async fn a_limit_of_the_program_holds_and_the_warning_names_it() {
     for (settings, name) in [(entries, "entries_kept_for_peers"), (bytes, "bytes_per_snapshot")] {
         let (snapshots, told) = join_during(6, settings).await;
         assert!(snapshots > 1, "{name}");
-        assert!(matches!(&told[..], [one] if one.contains(name)), "{told:?}");
+        assert_matches!(&told[..], [one] if one.contains(name));
     }
 }
 
@@ -125,5 +126,5 @@ async fn a_leader_cuts_its_log_before_it_runs_out_of_open_files() {
     // These are 27 segments, and the process needs more than five other files.
     let (snapshots, told) = join_during(27 * 16, |builder| builder).await;
     assert!(snapshots > 1);
-    assert!(matches!(&told[..], [one] if one.contains("limit of open files")), "{told:?}");
+    assert_matches!(&told[..], [one] if one.contains("limit of open files"));
 }

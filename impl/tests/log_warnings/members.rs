@@ -1,5 +1,6 @@
 //! `Handle::change_members` makes any change, and warns if the new voters have no majority that answers.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use quorate::clock::span;
@@ -33,7 +34,7 @@ async fn only_a_change_that_needs_a_silent_voter_is_logged() {
         } else {
             assert_eq!(outcome, Err(ChangeError::OutcomeUnknown));
             let named = format!("silent=\"node {dead}\"");
-            assert!(matches!(&told[..], [one] if one.contains(&named)), "{told:?}");
+            assert_matches!(&told[..], [one] if one.contains(&named));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A node verifies its own certificate, counts only exact names, and reloads its files.
 
+use std::assert_matches;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate::tcp::{Fault, Security, TcpTransport, Tls, TlsError, TlsFault, operator_name};
@@ -78,8 +79,8 @@ async fn a_running_node_takes_new_files_only_if_they_are_valid() {
         files.reload(new.root_pem().as_bytes(), chain.as_bytes(), key.as_bytes())
     };
     let before = files.expires();
-    assert!(matches!(reload(new.pem(3, 3000)), Err(TlsError::OtherNode(_))));
-    assert!(matches!(reload(new.pem(2, 2001)), Err(TlsError::Mismatch(_))));
+    assert_matches!(reload(new.pem(3, 3000)), Err(TlsError::OtherNode(_)));
+    assert_matches!(reload(new.pem(2, 2001)), Err(TlsError::Mismatch(_)));
     assert_eq!(files.expires(), before);
     assert_eq!(reload(new.pem(2, 3000)), Ok(()));
     assert_eq!(files.expires(), Some(UNIX_EPOCH + Duration::from_secs(32_503_680_000)));

@@ -1,6 +1,7 @@
 //! All transports of this crate pass the conformance suite, and the suite detects every fault that
 //! a transport can have.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -232,10 +233,10 @@ async fn found_within(fault: Fault, patience: Duration) -> TransportViolation {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_suite_detects_each_fault_of_a_transport() {
-    assert!(matches!(found(Fault::Repeats).await, TransportViolation::Twice { .. }));
-    assert!(matches!(found(Fault::Overtakes).await, TransportViolation::OutOfOrder { .. }));
-    assert!(matches!(found(Fault::Damages).await, TransportViolation::Changed { .. }));
-    assert!(matches!(found(Fault::Mixes).await, TransportViolation::Changed { .. }));
+    assert_matches!(found(Fault::Repeats).await, TransportViolation::Twice { .. });
+    assert_matches!(found(Fault::Overtakes).await, TransportViolation::OutOfOrder { .. });
+    assert_matches!(found(Fault::Damages).await, TransportViolation::Changed { .. });
+    assert_matches!(found(Fault::Mixes).await, TransportViolation::Changed { .. });
     // The redirected packet may look like another packet that was sent there.
     let redirected = found(Fault::Redirects).await;
     let (twice, late) = (
@@ -246,12 +247,12 @@ async fn the_suite_detects_each_fault_of_a_transport() {
         twice || late || matches!(redirected, TransportViolation::Changed { .. }),
         "{redirected}"
     );
-    assert!(matches!(found(Fault::Misdelivers).await, TransportViolation::Misdelivered { .. }));
-    assert!(matches!(
+    assert_matches!(found(Fault::Misdelivers).await, TransportViolation::Misdelivered { .. });
+    assert_matches!(
         found(Fault::KnowsAll).await,
         TransportViolation::Knows { of: NodeId(99), said: true }
-    ));
-    assert!(matches!(found(Fault::KnowsNone).await, TransportViolation::Knows { said: false, .. }));
+    );
+    assert_matches!(found(Fault::KnowsNone).await, TransportViolation::Knows { said: false, .. });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

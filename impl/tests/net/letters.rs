@@ -27,7 +27,7 @@ async fn letters_stay_unique_and_in_order_when_connections_break() {
     one.transport.addresses().set(NodeId(2), network.address());
     let (mut refused, mut came) = (0, Vec::new());
     let send = async {
-        for number in 0.. {
+        for number in 0..u64::MAX {
             // A refused letter does not arrive, so its number is skipped.
             if !one.transport.send_letter(NodeId(2), letter(number)) {
                 refused += 1;

@@ -1,5 +1,7 @@
 //! Revocation lists and removed authorities count for nodes and operators, on new and on open connections.
 
+use std::assert_matches;
+
 use quorate::tcp::{
     Fault, NetLimits, Security, TcpOptions, Tls, TlsError, TlsFault, operator_name,
 };
@@ -156,7 +158,7 @@ async fn a_reload_closes_only_the_links_that_it_distrusts_even_if_the_own_key_is
         let from_three = heard(THREE).from;
 
         let reloaded = files.reload(authority.as_bytes(), kept.pem(1, NEVER).0.as_bytes(), b"");
-        assert!(matches!(reloaded, Err(TlsError::Pem { .. })));
+        assert_matches!(reloaded, Err(TlsError::Pem { .. }));
         soon("the letters end", with_two).await;
         one.down(TWO, |fault| *fault == Fault::Tls(cause.clone())).await;
         let ended = eventually("the link from node 2 ends", || heard(TWO).ended).await;

@@ -1,6 +1,7 @@
 //! Connections from nodes of other clusters, or from other programs, are refused. The cluster's own
 //! nodes do not notice.
 
+use std::assert_matches;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -224,7 +225,7 @@ async fn silent_connections_do_not_keep_a_new_node_out() {
         let read = soon("the connection is closed", stream.read(&mut byte)).await;
         assert!(!matches!(read, Ok(1)), "the node does not answer a silent client");
     }
-    assert!(matches!(two.link(NodeId(1)), Some(LinkState::Connected(_))));
+    assert_matches!(two.link(NodeId(1)), Some(LinkState::Connected(_)));
 }
 
 /// Connects from this address again and again, and sends nothing.

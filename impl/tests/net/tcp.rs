@@ -1,5 +1,7 @@
 //! TCP connections that break, freeze, move to another address, or are full.
 
+use std::assert_matches;
+
 use quorate::storage::{Content, Payload, Record};
 use quorate::tcp::{
     Fault, LinkState, NetLimits, Security, TcpOptions, TcpTransport, TransportError,
@@ -117,7 +119,7 @@ async fn a_node_does_not_start_on_a_port_in_use() {
     let one = End::open(1).await;
     let listen = one.address();
     let started = TcpTransport::start(TcpOptions { listen, ..options(2, Security::Open) }).await;
-    assert!(matches!(started, Err(TransportError::Listen { .. })));
+    assert_matches!(started, Err(TransportError::Listen { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,6 +1,7 @@
 //! Encrypted connections: which certificates are accepted, and what the nodes report if one is
 //! refused.
 
+use std::assert_matches;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate::tcp::tls::certificate_name;
@@ -174,5 +175,5 @@ fn mismatched_certificate_files_are_refused_by_name() {
     assert_eq!(file(with("", &chain, &key)), "file of the authority");
     assert_eq!(file(with(&root, &key, &key)), "file of the certificate");
     assert_eq!(file(with(&root, &chain, &chain)), "file of the private key");
-    assert!(matches!(with(&root, &chain, &other_key), Err(TlsError::Mismatch(_))));
+    assert_matches!(with(&root, &chain, &other_key), Err(TlsError::Mismatch(_)));
 }

@@ -93,8 +93,8 @@ impl Cluster {
     fn run(&mut self, node: usize) {
         let clients = format!("127.0.0.1:{}", self.ports[3 + node]);
         let mut arguments = format!("{}\n{}\n{clients}", node + 1, self.directory(node).display());
-        for peer in 0..3 {
-            arguments += &format!("\n{}=127.0.0.1:{}", peer + 1, self.ports[peer]);
+        for (id, port) in (1..=3).zip(&self.ports) {
+            arguments += &format!("\n{id}=127.0.0.1:{port}");
         }
         let child = Command::new(env::current_exe().expect("the path of this program is known"))
             .args(["--exact", "killed::runs_a_node_until_it_is_killed", "--nocapture"])

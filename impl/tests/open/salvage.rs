@@ -1,5 +1,6 @@
 //! A salvage changes nothing in the directory, and saves the part before a damage.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,7 +32,7 @@ async fn stopped_node() -> (TempDir, Salvage) {
     let sessions = SessionLimits::default();
     let salvage = Salvage { directory, cluster: cluster(), id: NodeId(1), sessions };
     let running = salvage.clone().read(Journal::default()).await;
-    assert!(matches!(running, Err(SalvageError::Directory(OpenError::InUse(_)))), "{running:?}");
+    assert_matches!(running, Err(SalvageError::Directory(OpenError::InUse(_))));
     node.shutdown().await;
     (folder, salvage)
 }
@@ -76,7 +77,7 @@ async fn the_part_before_a_flipped_bit_is_saved() {
     let (before, journal) = (files(folder.path()), Journal::default());
 
     let refused = salvage.clone().read(journal.clone()).await;
-    assert!(matches!(refused, Err(SalvageError::Directory(OpenError::Damaged { .. }))));
+    assert_matches!(refused, Err(SalvageError::Directory(OpenError::Damaged { .. })));
     let salvaged = salvage.read_intact(journal.clone()).await.expect("a part is intact");
     assert_eq!(*journal.lines(), commands(4));
     let intact = format!("intact up to entry {}", salvaged.last.index);

@@ -1,5 +1,6 @@
 //! Snapshots that are due by bytes, on demand, or because the last one is damaged.
 
+use std::assert_matches;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -74,7 +75,7 @@ async fn an_operator_gets_a_snapshot_or_the_reason() {
     assert!(handle.status().await.expect("the node runs").base.index >= first);
     assert!(soon("nothing is new", handle.snapshot()).await.is_ok_and(|again| again >= first));
     node.shutdown().await;
-    assert!(matches!(handle.snapshot().await, Err(SnapshotError::Stopped(_))));
+    assert_matches!(handle.snapshot().await, Err(SnapshotError::Stopped(_)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,6 @@
 //! Shows that the conformance suite for storages can fail: each storage here has one flaw, and the
 //! suite must detect it.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -94,8 +93,8 @@ struct Broken {
     states: Vec<MachineState>,
     unwritten: Arc<Mutex<Vec<Submitted>>>,
     /// Closes when no fetch is left.
-    fetched: mpsc::Receiver<Infallible>,
-    fetching: mpsc::Sender<Infallible>,
+    fetched: mpsc::Receiver<!>,
+    fetching: mpsc::Sender<!>,
 }
 
 impl BrokenDisk {

@@ -38,7 +38,7 @@ pub struct SmallState {
     /// The local state of each server.
     locals: [u32; MOST_SERVERS],
     /// Each copy of each message in flight, sorted.
-    messages: SmallVec<[u32; 4]>,
+    messages: SmallVec<u32, 4>,
     /// Stateright's duplicating network remembers which message has arrived last.
     arrived: Option<u32>,
     /// Only the symmetry reduction fills this in.
@@ -108,7 +108,7 @@ impl SmallModel {
 
     /// The state after this action, even if it is outside the bounds. It has no class yet.
     pub(crate) fn after(&self, state: &SmallState, turn: Turn) -> SmallState {
-        let messages = SmallVec::from_slice(&state.messages);
+        let messages = state.messages.clone();
         let mut next = SmallState { messages, class: None, ..*state };
         let duplicates = self.model.cfg.duplicates;
 
@@ -181,7 +181,7 @@ impl Model for SmallModel {
 
     fn actions(&self, state: &SmallState, turns: &mut Vec<Turn>) {
         // The numbers depend on the timing of threads, but the order of the actions must not.
-        let mut messages = SmallVec::<[u32; 4]>::from_slice(&state.messages);
+        let mut messages = state.messages.clone();
         messages.dedup();
         messages.sort_unstable_by_key(|it| self.table.message(*it));
 

@@ -46,7 +46,7 @@ pub(crate) fn run(
     let lease = Lease { duration: Duration(LEASE), drift_ppm: 0, granularity: Duration(0) };
     let params = Params::new(Duration(TIMEOUT), Duration(2));
     // The loss of a leader shortens a promise only without leases.
-    let lease = Some(lease).filter(|_| !seed.is_multiple_of(5));
+    let lease = (!seed.is_multiple_of(5)).then_some(lease);
     let params = Params { lease, pre_vote: seed.is_multiple_of(2), ..params };
     let protocol = Protocol { rules: Guards::of(mutation).silent(), params };
     let learners = [NodeId(3)].into_iter().collect();

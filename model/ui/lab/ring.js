@@ -157,7 +157,7 @@ export class Ring {
           this.open(server);
         }
       },
-    }, svg("circle", { class: "halo", r: NODE + 9 }), timer, Object.values(shapes), cross, id, term, label, extra);
+    }, svg("circle", { class: "halo", r: NODE + 9 }), timer, Object.values(shapes), cross, id, " ", term, " ", label, " ", extra);
     return { group, timer, term, label, extra, seen: null };
   }
 
@@ -229,8 +229,9 @@ export class Ring {
     drawn.extra.textContent = extra;
     const known = view.role === "follower" && view.up && view.leader !== null
       ? `, follows ${name(view.leader)}` : "";
+    // Speech input needs the visible words, in their order.
     drawn.group.setAttribute("aria-label",
-      `${name(server)}, ${what}, term ${view.term}${known}${extra ? `, ${extra}` : ""}`);
+      `${name(server)}, term ${view.term}, ${what}${extra ? `, ${extra}` : ""}${known}`);
   }
 
   isCut(from, to, time) {

@@ -47,7 +47,7 @@ impl BackupOrigin {
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_extend(self, ORIGIN.to_vec()).expect("all lengths are known")
+        postcard::serialize_with_flavor(self, ORIGIN.to_vec()).expect("all lengths are known")
     }
 
     /// The origin after the addresses of a backup. Release 16 wrote none.

@@ -160,8 +160,7 @@ impl<'a> CallLog<'a> {
         }
 
         let call = ScriptCall { database: *database, protocol, operation, seen };
-        self.calls = postcard::to_extend(&call, std::mem::take(&mut self.calls))
-            .expect("a call is plain data");
+        postcard::to_extend(&call, &mut self.calls).expect("a call is plain data");
         self.count += 1;
         self.work = run.work;
         *database = run.database;

@@ -141,8 +141,7 @@ impl ScriptForecast {
 
             let words = words.iter().map(|word| Bytes::new(word)).collect();
             let call = ForecastCall { protocol, words, reply: Bytes::new(&reply) };
-            calls = postcard::to_extend(&call, std::mem::take(&mut calls))
-                .expect("a call is plain data");
+            postcard::to_extend(&call, &mut calls).expect("a call is plain data");
             Ok(reply)
         });
 

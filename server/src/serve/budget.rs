@@ -94,7 +94,7 @@ impl ClientAccount {
                 let fits = used <= budget.most && total <= MOST_PER_CLIENT;
                 if fits || bytes <= before { Some(used) } else { None }
             };
-            if budget.used.fetch_update(Relaxed, Relaxed, update).is_ok() {
+            if budget.used.try_update(Relaxed, Relaxed, update).is_ok() {
                 held[purpose as usize] = bytes;
                 return true;
             }

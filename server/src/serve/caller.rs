@@ -35,7 +35,7 @@ pub(crate) struct Caller {
     pub(crate) has_caught_up: bool,
     pub(crate) room: ClientRoom,
     /// For each client, whether it has left.
-    pub(crate) departures: SmallVec<[Arc<AtomicBool>; 1]>,
+    pub(crate) departures: SmallVec<Arc<AtomicBool>, 1>,
     /// How long the caller waits while the cluster commits nothing.
     pub(crate) patience: Duration,
     pub(crate) began: Instant,

@@ -79,7 +79,7 @@ pub(super) struct Connection {
     /// The node has caught up with the cluster since the requests at hand arrived, and since their last write.
     pub(super) has_caught_up: bool,
     /// The commands whose time is not counted yet.
-    untimed: SmallVec<[&'static CommandSpec; 4]>,
+    untimed: SmallVec<&'static CommandSpec, 4>,
 }
 
 /// Serves the client until it leaves, or until the server stops. A stopping server still answers the

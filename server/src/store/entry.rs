@@ -164,7 +164,8 @@ pub(crate) fn encode(part: &impl Serialize) -> Vec<u8> {
 
 /// Like [`encode`], but reserves about `bytes` first.
 pub(crate) fn encode_about(bytes: usize, part: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(part, Vec::with_capacity(bytes + 32)).expect("an operation is plain data")
+    postcard::serialize_with_flavor(part, Vec::with_capacity(bytes + 32))
+        .expect("an operation is plain data")
 }
 
 impl LeaderStamp {

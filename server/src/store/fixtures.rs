@@ -77,7 +77,7 @@ async fn released_entries_mean_and_do_what_they_did() {
     let (mut text, mut replies) = (String::new(), Vec::new());
     for (command, response) in &applied {
         let batch: Batch<'_> = postcard::from_bytes(command).expect("the entry is readable");
-        assert_eq!(postcard::to_allocvec(&batch).as_ref(), Ok(command), "it is written as before");
+        assert_eq!(postcard::to_vec(&batch).as_ref(), Ok(command), "it is written as before");
         writeln!(text, "{:?}", batch.protocol).expect("memory takes all bytes");
         for operation in &batch.operations {
             writeln!(text, "  {operation:?}").expect("memory takes all bytes");

@@ -1,6 +1,6 @@
 //! What a node needs to know about an operation before it executes it.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::hashes::{HashRead, HashWrite};
 use super::operation::{Expiry, SetReply, StoreOperation as Op, Text};
@@ -8,7 +8,7 @@ use super::record::weight;
 use super::restore::RestoreStep;
 use super::strings::StringWrite;
 
-type KeyNames<'a> = SmallVec<[Text<'a>; 2]>;
+type KeyNames<'a> = SmallVec<Text<'a>, 2>;
 
 /// The most bytes of an `i64` as text.
 const LONGEST_INTEGER: usize = 20;
@@ -181,7 +181,7 @@ impl<'a> Op<'a> {
     /// The keys that the operation reads or changes for a client. `None` stands for all.
     pub(crate) fn keys(&self) -> Option<KeyNames<'a>> {
         Some(match self {
-            Op::Get(key) | Op::Kind(key) | Op::Length(key) => smallvec![*key],
+            Op::Get(key) | Op::Kind(key) | Op::Length(key) => [*key].into(),
             Op::TimeToLive { key, .. }
             | Op::Set { key, .. }
             | Op::DeleteIfEqual { key, .. }
@@ -196,13 +196,13 @@ impl<'a> Op<'a> {
             | Op::GetAndExpire { key, .. }
             | Op::WriteString { key, .. }
             | Op::ReadHash { key, .. }
-            | Op::WriteHash { key, .. } => smallvec![*key],
+            | Op::WriteHash { key, .. } => [*key].into(),
             Op::GetAll(keys) | Op::Exists(keys) | Op::Delete(keys) => keys[..].into(),
             Op::SetAll(pairs) | Op::SetAllIfAbsent(pairs) => pairs.iter().map(|it| it.0).collect(),
             Op::Unchanged(watched) => watched.iter().map(|it| it.key).collect(),
             Op::Common { first: from, second: to, .. }
             | Op::Rename { from, to, .. }
-            | Op::Copy { from, to, .. } => smallvec![*from, *to],
+            | Op::Copy { from, to, .. } => [*from, *to].into(),
             Op::Size | Op::Names(_) | Op::Scan { .. } | Op::RandomName(_) | Op::Flush { .. } => {
                 return None;
             }
@@ -218,7 +218,7 @@ impl<'a> Op<'a> {
             | Op::HasScripts(_)
             | Op::LoadScript(_)
             | Op::PinScript(_)
-            | Op::FlushScripts => smallvec![],
+            | Op::FlushScripts => KeyNames::new(),
         })
     }
 
@@ -226,7 +226,7 @@ impl<'a> Op<'a> {
     /// not describe its work. It then gets a batch of its own, unless `cost.rs` has an estimate.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub(super) fn copied_keys(&self) -> Option<KeyNames<'a>> {
-        let nothing = Some(smallvec![]);
+        let nothing = Some(KeyNames::new());
         match self {
             Op::Common { .. } | Op::Names(_) | Op::Scan { .. } | Op::Range { .. } => None,
             Op::Get(_) | Op::GetAll(_) | Op::GetAndExpire { .. } => self.keys(),

@@ -123,7 +123,7 @@ pub(super) fn read(from: &mut dyn Read) -> io::Result<Data> {
         return Err(invalid("this is no state of a key-value server, or one of a newer version"));
     }
 
-    let nodes = Arc::new(postcard::from_bytes(&read_text(from)?).map_err(invalid)?);
+    let nodes = Arc::new(decode(&read_text(from)?)?);
     let mut data = Data { nodes, ..Data::default() };
     take_keys(format, &mut data.databases, from)?;
 
@@ -135,7 +135,7 @@ pub(super) fn read(from: &mut dyn Read) -> io::Result<Data> {
     }
     if named == PINNED {
         read_parts(from, |bytes| {
-            let source: &Bytes = postcard::from_bytes(&bytes).map_err(invalid)?;
+            let source: &Bytes = decode(&bytes)?;
             data.scripts.pin(source).map_err(invalid)
         })?;
     }
@@ -191,7 +191,7 @@ fn put_rest(data: &Data, out: &mut impl Write) -> io::Result<()> {
 
 fn take_rest(data: &mut Data, from: &mut impl Read) -> io::Result<()> {
     let bytes = read_text(from)?;
-    let rest: SnapshotRest<'_> = postcard::from_bytes(&bytes).map_err(invalid)?;
+    let rest: SnapshotRest<'_> = decode(&bytes)?;
 
     data.generation = rest.generation;
     data.reservations = rest.reservations;
@@ -205,6 +205,10 @@ fn take_rest(data: &mut Data, from: &mut impl Read) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<T> {
+    postcard::from_bytes(bytes).map_err(|_| invalid("the state of the key-value server is damaged"))
 }
 
 /// Includes the keys that have ended, because their memory decides which writes are refused.

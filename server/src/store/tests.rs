@@ -136,8 +136,7 @@ fn a_key_that_has_ended_is_absent_before_it_is_swept_and_time_never_goes_back() 
 #[test]
 fn an_entry_of_level_0_with_a_huge_reply_applies_its_writes() {
     let (mut store, big) = (Store::default(), "x".repeat(1 << 20));
-    let old =
-        |operations| postcard::to_allocvec(&Batch { protocol: RespVersion::Resp2, operations });
+    let old = |operations| postcard::to_vec(&Batch { protocol: RespVersion::Resp2, operations });
     let deadly = vec![Op::Add { key: text("n"), amount: 1 }, Op::GetAll(vec![text("big"); 1_500])];
     let entries = [vec![set("big", &big, Expiry::Never)], deadly, vec![Op::Get(text("n"))]];
     let replies = apply(&mut store, &entries.map(|it| old(it).expect("it is plain data")));

@@ -251,7 +251,7 @@ pub(super) fn prefetch<'a>(keys: impl Iterator<Item = (&'a RecordSet, &'a [u8])>
     let mut starts = wanted.map(|(set, key)| (place(key), &set.root)).fuse();
 
     loop {
-        let mut walks: SmallVec<[_; WALKS]> = starts.by_ref().take(WALKS).collect();
+        let mut walks: SmallVec<_, WALKS> = starts.by_ref().take(WALKS).collect();
         if walks.len() < 2 {
             return;
         }
@@ -273,7 +273,7 @@ pub(super) fn prefetch<'a>(keys: impl Iterator<Item = (&'a RecordSet, &'a [u8])>
             }
         }
 
-        let found: SmallVec<[_; WALKS]> = walks
+        let found: SmallVec<_, WALKS> = walks
             .iter()
             .filter_map(|(place, leaf)| {
                 leaf.records().iter().take(LEAF_RECORDS).find(|(other, _)| other == place)

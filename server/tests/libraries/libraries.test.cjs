@@ -2,7 +2,8 @@
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 
-const { RedisStore } = require("connect-redis");
+// This package exports itself only to `import`, which ignores NODE_PATH.
+const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis/dist/connect-redis.js`);
 const Redis = require("ioredis");
 const { RateLimiterRedis, RateLimiterRes } = require("rate-limiter-flexible");
 const { createClient, WatchError } = require("redis");

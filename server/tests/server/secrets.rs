@@ -76,7 +76,7 @@ impl SecretFiles {
 
     fn assert_no_secret(&self, printed: &str) {
         for secret in [&self.base64(), PASSWORD] {
-            for piece in secret.as_bytes().chunks_exact(12) {
+            for piece in secret.as_bytes().as_chunks::<12>().0 {
                 let letters = str::from_utf8(piece).unwrap();
                 let numbers = format!("{piece:?}").replace(['[', ']'], "");
                 assert!(!printed.contains(letters) && !printed.contains(&numbers), "{printed}");

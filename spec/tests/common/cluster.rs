@@ -1,6 +1,7 @@
 //! A simulated cluster: messages and writes take no time, all servers share one clock, and links
 //! can be cut.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_spec::property::history::{Event, History, answered, asked};
@@ -222,7 +223,7 @@ impl Cluster {
     pub(crate) fn round_trips(&mut self, leader: u64, follower: u64) -> u64 {
         for count in 0..1_000 {
             let Some(outgoing) = self.at(leader).poll(follower) else { return count };
-            assert!(matches!(outgoing.message.body, Body::AppendEntries { .. }));
+            assert_matches!(outgoing.message.body, Body::AppendEntries { .. });
             let Outgoing { to, message, .. } = outgoing;
             let request = Envelope { from: n(leader), to, message };
             let replies = self.at(follower).step(Input::Receive(request)).send;

@@ -22,7 +22,7 @@ pub(crate) struct OpenNode {
 
 /// A copy of the node with this change.
 pub(crate) fn edited(node: &Node, change: impl FnOnce(&mut OpenNode)) -> Node {
-    let fields: Fields = postcard::from_bytes(&postcard::to_allocvec(node).unwrap()).unwrap();
+    let fields: Fields = postcard::from_bytes(&postcard::to_vec(node).unwrap()).unwrap();
     let (id, before_role, role, after_role, last_write, unwritten, forwards) = fields;
 
     let mut open = OpenNode { id, role, last_write, unwritten, forwards };
@@ -30,5 +30,5 @@ pub(crate) fn edited(node: &Node, change: impl FnOnce(&mut OpenNode)) -> Node {
 
     let OpenNode { id, role, last_write, unwritten, forwards } = open;
     let fields: Fields = (id, before_role, role, after_role, last_write, unwritten, forwards);
-    postcard::from_bytes(&postcard::to_allocvec(&fields).unwrap()).unwrap()
+    postcard::from_bytes(&postcard::to_vec(&fields).unwrap()).unwrap()
 }

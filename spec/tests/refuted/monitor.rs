@@ -1,6 +1,7 @@
 //! The monitor accepts whatever a correct server does with any input, and names the guard that a
 //! broken rule violates.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use quickcheck::{Arbitrary, Gen};
@@ -207,7 +208,7 @@ fn a_violation_has_the_step_and_the_inputs_before_it() {
     let Observation::Step { after, .. } = violation.observed() else { panic!("{violation:?}") };
     assert_eq!(after.voted_for(), Some(n(3)));
     assert_eq!(violation.recent().count(), 16);
-    assert!(matches!(violation.recent().last(), Some((_, Input::Receive(it))) if it.from == n(2)));
+    assert_matches!(violation.recent().last(), Some((_, Input::Receive(it))) if it.from == n(2));
 }
 
 #[test]

@@ -43,11 +43,11 @@ fn cargo_test() -> Command {
     ]);
     // A test beside this one may serve Stateright's page, which moves the process into a removed folder.
     cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
-    // A test is TARGET/PROFILE/deps/NAME.
+    // A test is TARGET/PROFILE/build/PACKAGE/HASH/out/NAME.
     let this = env::current_exe().expect("the program has a path");
-    let mut folders = this.ancestors().skip(2);
-    if let (Some(profile), Some(target)) = (folders.next(), folders.next())
-        && profile.join(".fingerprint").is_dir()
+    if let Some(build) = this.ancestors().nth(4).filter(|it| it.ends_with("build"))
+        && let Some(profile) = build.parent()
+        && let Some(target) = profile.parent()
     {
         cargo.arg("--target-dir").arg(target);
         cargo.args(profile.ends_with("release").then_some("--release"));

@@ -1,5 +1,6 @@
 //! Neither the order of a hash set nor the size of a command decides whether a node takes the command.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -214,7 +215,7 @@ async fn a_hash_order_hides_no_change_of_a_command() -> Outcome {
     for count in [1, 20] {
         let job = Job { name: Lowercase("A".to_owned()), kind: Kind::Wash, rank: 0 };
         let change = Change::Flat { tags: tags(count), jobs: [job].into(), rest: BTreeMap::new() };
-        assert!(matches!(node.write(change).await, Err(ReplicaError::BadCommand(_))));
+        assert_matches!(node.write(change).await, Err(ReplicaError::BadCommand(_)));
         node.write(flat(tags(count))).await?;
     }
     Ok(())

@@ -63,7 +63,7 @@ impl RaftNetworkFactory<Types> for Connections {
 }
 
 async fn ask<T: DeserializeOwned>(connection: &mut Connection, request: &Request) -> io::Result<T> {
-    let answer = connection.ask(postcard::to_stdvec(request).map_err(io::Error::other)?).await?;
+    let answer = connection.ask(postcard::to_vec(request).map_err(io::Error::other)?).await?;
     postcard::from_bytes(&answer).map_err(io::Error::other)
 }
 
@@ -112,11 +112,11 @@ pub(super) async fn serve(listener: TcpListener, raft: Raft<Types, Machine>) {
             let answer = match postcard::from_bytes(&request) {
                 Ok(Request::Append(rpc)) => {
                     let answer = raft.append_entries(rpc).await.ok().map(Appended::of);
-                    answer.and_then(|answer| postcard::to_stdvec(&answer).ok())
+                    answer.and_then(|answer| postcard::to_vec(&answer).ok())
                 }
                 Ok(Request::Vote(rpc)) => {
                     let answer = raft.vote(rpc).await.ok();
-                    answer.and_then(|answer| postcard::to_stdvec(&answer).ok())
+                    answer.and_then(|answer| postcard::to_vec(&answer).ok())
                 }
                 Err(_) => None,
             };

@@ -368,10 +368,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_keeps_its_bytes() -> postcard::Result<()> {
+    fn a_request_keeps_its_bytes() -> Result<(), Box<dyn std::error::Error>> {
         let (lost, last, life) = (EntryId { term: Term(2), index: Index(3) }, Index(4), 5_u64);
         let lack = Lack { lost, last, life, term: Some(Term(6)) };
-        assert_eq!(postcard::to_allocvec(&lack)?, [2, 3, 4, 5, 1, 6]);
+        assert_eq!(postcard::to_vec(&lack)?, [2, 3, 4, 5, 1, 6]);
         assert_eq!(postcard::from_bytes(&[2, 3, 4, 5, 1, 6]), Ok(lack));
         Ok(())
     }

@@ -57,7 +57,7 @@ pub(crate) enum ComparisonEntry {
 
 impl ComparisonEntry {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("all lengths are known")
+        postcard::to_vec(self).expect("all lengths are known")
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<ComparisonEntry> {
@@ -194,7 +194,7 @@ impl Comparison {
             return Ok(());
         }
 
-        let encoded = postcard::to_allocvec(self).expect("all lengths are known");
+        let encoded = postcard::to_vec(self).expect("all lengths are known");
         out.write_all(&FORMAT)?;
         put(out, encoded.len() as u64)?;
         out.write_all(&encoded)

@@ -135,7 +135,7 @@ enum StoredAnswer {
     /// The state machine is about to apply the command.
     Soon,
     /// Most answers are short, and need no allocation.
-    Kept(SmallVec<[u8; 16]>),
+    Kept(SmallVec<u8, 16>),
     TooLong,
 }
 
@@ -220,7 +220,7 @@ impl SessionTable {
         let Ok(place) = memory.place_of(name.serial) else { return };
 
         memory.answers[place].1 = if response.len() <= self.limits.answer_bytes {
-            StoredAnswer::Kept(SmallVec::from_slice(response))
+            StoredAnswer::Kept(response.as_slice().into())
         } else {
             StoredAnswer::TooLong
         };

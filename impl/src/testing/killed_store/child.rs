@@ -61,7 +61,7 @@ impl StoreProcess {
         command.env(CHECK, check.to_string()).env(FOLDER, folder).env(SHARED, shared);
         let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut child = started.expect("the test can be started again");
-        let orders = postcard::to_allocvec(orders).expect("all lengths are known");
+        let orders = postcard::to_vec(orders).expect("all lengths are known");
         let length = (orders.len() as u64).to_le_bytes();
         // If the child has ended already, `kill_after` says so.
         let _ = child.stdin.as_mut().map(|input| input.write_all(&[&length[..], &orders].concat()));

@@ -219,7 +219,7 @@ mod tests {
 
         fn send_letter(&self, _: NodeId, letter: Payload) -> bool {
             let less = |left: usize| left.checked_sub(1);
-            let is_full = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok();
+            let is_full = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok();
             let letter = Letter::from_bytes(&letter).expect("it is a letter");
             !is_full && self.1.send(letter).is_ok()
         }

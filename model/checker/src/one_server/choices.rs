@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 /// The choices that a generator makes for one value.
 pub(super) struct Choices {
     /// Each choice so far, and how many alternatives it had.
-    made: SmallVec<[(u64, u64); 16]>,
+    made: SmallVec<(u64, u64), 16>,
     /// How many of them the generator has asked for.
     asked: usize,
     /// The number that decides the further choices.

@@ -31,7 +31,7 @@ use crate::state_space::state::State;
 struct PartialStep {
     state: State,
     /// The other messages with their positions, the next one last.
-    waiting: SmallVec<[(Interned<Envelope>, usize); 4]>,
+    waiting: SmallVec<(Interned<Envelope>, usize), 4>,
     /// The number of messages so far.
     sent: usize,
     fates: Fates,

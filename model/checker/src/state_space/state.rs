@@ -23,10 +23,10 @@ const _: () = assert!(MAX_SERVERS * MAX_SERVERS <= u64::BITS as usize);
 internable!(frozen History);
 
 /// The servers of a cluster; server `i` has identity `i`.
-pub type Servers = SmallVec<[Interned<Server>; 5]>;
+pub type Servers = SmallVec<Interned<Server>, 5>;
 
 /// The messages under way, sorted by content and without duplicates.
-pub type Net = SmallVec<[Interned<Envelope>; 12]>;
+pub type Net = SmallVec<Interned<Envelope>, 12>;
 
 /// One state of a slice. Two states are equal exactly if their contents are.
 #[derive(Clone, PartialEq, Eq)]

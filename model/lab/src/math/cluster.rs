@@ -4,8 +4,6 @@
 //! The simulation in [`crate::simulation`] chooses events at random to find violations. Here the
 //! earliest event always happens next, to find how long things take.
 
-use std::convert::Infallible;
-
 use quorate_spec::role::Transition;
 use quorate_spec::{
     Durable, Duration, Effects, Index, Input, Instant, Limit, Moment, NodeId, Params, Protocol,
@@ -33,7 +31,7 @@ pub struct ServerSpeed {
 pub struct TimedCluster {
     protocol: Protocol<Sound>,
     hosts: Vec<TimedServer>,
-    events: EventLoop<Infallible>,
+    events: EventLoop<!>,
     draws: Draws,
     /// How often a server has become a candidate so far.
     pub(super) candidacies: u64,

@@ -90,11 +90,9 @@ impl Visit<'_> for EditFinder {
         visit::visit_block(self, block);
     }
 
-    fn visit_arm(&mut self, arm: &syn::Arm) {
-        if let Some((_, guard)) = &arm.guard {
-            self.force(guard);
-        }
-        visit::visit_arm(self, arm);
+    fn visit_pat_guard(&mut self, guarded: &syn::PatGuard) {
+        self.force(&guarded.guard);
+        visit::visit_pat_guard(self, guarded);
     }
 
     fn visit_expr(&mut self, expression: &Expr) {

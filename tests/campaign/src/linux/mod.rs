@@ -141,7 +141,7 @@ pub(crate) fn main() -> ExitCode {
 /// Starts this program once more, in namespaces that vanish with it. Returns only if that is impossible.
 fn enter_namespaces() -> Failure {
     let namespaces = ["--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
-    let start = || -> Result<std::convert::Infallible, Failure> {
+    let start = || -> Result<!, Failure> {
         tools::look_for_tools()?;
         let program = std::env::current_exe()?;
         let tried =

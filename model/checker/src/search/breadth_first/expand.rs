@@ -113,7 +113,7 @@ struct ChunkQueue<'a> {
 impl ChunkQueue<'_> {
     /// The next chunks for one thread, if any are left.
     fn take_range(&self) -> Option<Range<usize>> {
-        let taken = self.next.fetch_update(Relaxed, Relaxed, |start| {
+        let taken = self.next.try_update(Relaxed, Relaxed, |start| {
             if start < self.chunks.len() { Some(self.end_of_range(start)) } else { None }
         });
         let start = taken.ok()?;

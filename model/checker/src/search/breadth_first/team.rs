@@ -32,7 +32,7 @@ struct WorkerLink {
 }
 
 fn encoded(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("every length is known")
+    postcard::to_vec(value).expect("every length is known")
 }
 
 /// The value at the start of a worker's message, and the bytes after it.
@@ -124,7 +124,7 @@ impl Team {
         }
         let asked = self.swap((), |to, message| message.extend_from_slice(&questions[to]))?;
 
-        let owned = asked.iter().flat_map(|(_, bytes)| bytes.chunks_exact(Fingerprint::BYTES));
+        let owned = asked.iter().flat_map(|(_, bytes)| bytes.chunks(Fingerprint::BYTES));
         let mut is_new = insert(&Vec::from_iter(owned.map(Fingerprint::from_bytes)))?.into_iter();
         let answers = self.swap((), |to, message| {
             let count = asked[to].1.len() / Fingerprint::BYTES;

@@ -261,7 +261,7 @@ impl<'a> BenignRun<'a> {
 
     /// Every server sends one request to every other one. Returns whether a server has changed.
     fn round(&mut self) -> bool {
-        let before = Servers::from_slice(&self.servers);
+        let before = Servers::from(&self.servers[..]);
         for from in self.ids() {
             self.ids().filter(|to| *to != from).for_each(|to| self.ask(from, to));
         }

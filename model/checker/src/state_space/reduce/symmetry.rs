@@ -33,8 +33,8 @@ use crate::state_space::state::{Net, Servers, State};
 use crate::state_space::table::MemoTable;
 
 /// The new name of each server, indexed by the old name.
-type Names = smallvec::SmallVec<[u8; 6]>;
-type Keys = smallvec::SmallVec<[u64; 6]>;
+type Names = smallvec::SmallVec<u8, 6>;
+type Keys = smallvec::SmallVec<u64, 6>;
 
 /// All new names in one number, with three bits for each server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -173,7 +173,7 @@ fn is_identity(names: &Names) -> bool {
 
 /// Names the members of a class in the order of their keys. Returns whether two keys are equal.
 fn sort_by_key(class: &[usize], keys: &[u64], names: &mut Names) -> bool {
-    let mut members: smallvec::SmallVec<[usize; 6]> = class.into();
+    let mut members: smallvec::SmallVec<usize, 6> = class.into();
     members.sort_unstable_by_key(|member| keys[*member]);
     for (place, member) in class.iter().zip(&members) {
         names[*member] = *place as u8;
@@ -200,7 +200,7 @@ pub(crate) fn add_clocks_to_keys(keys: &mut [u64], clocks: Leeway) {
         return;
     }
 
-    let signatures = Keys::from_slice(keys);
+    let signatures = Keys::from(&*keys);
     for (id, key) in keys.iter_mut().enumerate() {
         for (other, signature) in signatures.iter().enumerate().filter(|(other, _)| *other != id) {
             let room = clocks.of(NodeId(id as u64), NodeId(other as u64));

@@ -53,7 +53,7 @@ impl NumberedState {
     /// Replaces or drops each message under way.
     pub(super) fn change_messages(&mut self, mut change: impl FnMut(Id) -> Option<Id>) {
         let net = self.net.as_mut_slice();
-        let mut new = SmallVec::<[Id; 16]>::new();
+        let mut new = SmallVec::<Id, 16>::new();
         let mut kept = 0;
         for at in 0..net.len() {
             match change(net[at]) {

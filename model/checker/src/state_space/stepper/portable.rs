@@ -105,7 +105,7 @@ fn write(parts: &Parts, kind: usize, id: Id, out: &mut Vec<u8>) {
     };
 
     let part = WrittenPart(id, fingerprint(parts, kind, id), content);
-    out.extend(postcard::to_allocvec(&part).expect("every length is known"));
+    out.extend(postcard::to_vec(&part).expect("every length is known"));
 }
 
 fn fingerprint(parts: &Parts, kind: usize, id: Id) -> Fingerprint {
