@@ -144,6 +144,7 @@ enum DriverEvent {
     Packet(Packet),
     PeerLost(NodeId),
     Proposals,
+    Answered,
     Reads,
     Snapshot(TakenSnapshot),
     Fetched(Fetched),
@@ -203,15 +204,18 @@ impl<H: NodeHost> Driver<H> {
     /// ready at its first poll. That branch is skipped after each deadline event, so that other
     /// events get a turn.
     async fn next_event(&mut self, ticked: bool, mut timer: Pin<&mut Sleep>) -> DriverEvent {
-        let deadline = self.next_deadline();
         let now = self.clock.now();
+        let held_until = self.clients.hold.end(self.inputs.proposals.len(), now);
+        let deadline = self.next_deadline(now);
+        let deadline = held_until.map_or(deadline, |end| end.min(deadline));
         self.report_wait(now, deadline);
 
         let sleep = until(deadline, now);
         timer.as_mut().reset(tokio::time::Instant::now() + sleep.min(LONGEST_SLEEP));
         let is_overdue = sleep.is_zero() && !ticked;
 
-        let takes_proposals = self.has_room_for_proposals();
+        let takes_proposals = self.has_room_for_proposals() && held_until.is_none();
+        let awaited = self.clients.hold.awaited();
         let takes_snapshot = !self.snapshots.is_writing();
         let most_proposals = self.upkeep.proposals_per_write(&self.limits);
         let most_reads = self.limits.waiting_reads.max(1);
@@ -233,6 +237,7 @@ impl<H: NodeHost> Driver<H> {
             Some(packet) = inputs.packets.recv() => DriverEvent::Packet(packet),
             // Must come after the packets: a lost leader's last request would renew the promise.
             Ok(peer) = inputs.lost_peers.recv() => DriverEvent::PeerLost(peer),
+            Some(()) = self.delivery.answered(awaited) => DriverEvent::Answered,
             1.. = inputs.proposals.recv_many(&mut inputs.taken_proposals, most_proposals),
                 if takes_proposals => DriverEvent::Proposals,
             1.. = inputs.readers.recv_many(&mut inputs.taken_reads, most_reads) => DriverEvent::Reads,
@@ -253,6 +258,10 @@ impl<H: NodeHost> Driver<H> {
             DriverEvent::Packet(packet) => self.receive(packet),
             DriverEvent::PeerLost(peer) => self.peer_lost(peer),
             DriverEvent::Proposals => self.propose(),
+            DriverEvent::Answered => {
+                self.clients.hold.answered(self.clock.now());
+                Ok(())
+            }
             // `after_event` starts the reads.
             DriverEvent::Reads => Ok(()),
             DriverEvent::Snapshot(taken) => self.snapshot_taken(taken),
@@ -271,6 +280,9 @@ impl<H: NodeHost> Driver<H> {
         self.bound_earlier_reads()?;
         self.poll_snapshots()?;
 
+        if !self.node.is_leader() {
+            self.clients.hold.forget();
+        }
         if self.stuck.is_handover_due(&self.node, &self.observer) {
             self.hand_over("its state machine is stuck")?;
         }
@@ -288,14 +300,14 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// When the next timer is due. A node without its snapshot takes no ticks.
-    fn next_deadline(&self) -> Instant {
+    fn next_deadline(&self, now: Instant) -> Instant {
         let of_protocol = self.protocol.next_deadline(&self.node);
-        let soon = || self.clock.now().after(self.protocol.params.heartbeat_interval);
+        let soon = now.after(self.protocol.params.heartbeat_interval);
 
         if self.may_lack_state() {
-            soon()
+            soon
         } else if self.snapshots.is_busy() || self.upkeep.doubts_room() {
-            of_protocol.min(soon())
+            of_protocol.min(soon)
         } else {
             of_protocol
         }

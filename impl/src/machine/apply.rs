@@ -60,6 +60,8 @@ pub(crate) struct ApplyQueue {
     queue: mpsc::Sender<MachineWork>,
     failure: MachineFailure,
     standing: Arc<SharedStanding>,
+    /// The clients of all entries up to this one have their answers.
+    answered: watch::Sender<Index>,
     delivered: Index,
     commit_index: Index,
     /// A snapshot to restore before any later entry.
@@ -85,6 +87,7 @@ impl ApplyQueue {
             queue,
             failure: MachineFailure::default(),
             standing: Arc::default(),
+            answered: watch::Sender::new(from),
             delivered: from,
             commit_index: from,
             restore: None,
@@ -155,6 +158,12 @@ impl ApplyQueue {
     pub(crate) async fn room(&self) {
         // If the machine is gone, this returns at once; `machine_gone` reports it.
         let _ = self.queue.reserve().await;
+    }
+
+    /// Waits until the clients of all entries up to `last` have their answers. Safe to cancel.
+    pub(crate) async fn answered(&self, last: Option<Index>) -> Option<()> {
+        let last = last?;
+        self.answered.subscribe().wait_for(|answered| *answered >= last).await.ok().map(drop)
     }
 
     /// Waits until the state machine's thread has ended, which happens only after an error or a
@@ -310,6 +319,7 @@ impl Applier {
             pace: if host.calls_take_time() { Some(BatchPace::new(stalls.patience)) } else { None },
             stalls,
             outcomes: Arc::clone(&applier.outcomes),
+            answered: delivery.answered.clone(),
             last: if has_state { Some(last) } else { None },
             resumed: last,
             can_commit: false,

@@ -5,8 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use quorate_spec::EntryId;
+use quorate_spec::{EntryId, Index};
 use quorate_sync::Published;
+use tokio::sync::watch;
 use tracing::{error, warn};
 
 use crate::machine::apply::{Committed, MachineWork};
@@ -52,6 +53,7 @@ pub(super) struct MachineThread<M: StateMachine, H> {
     /// `None` if the machine always gets whole batches.
     pub(super) pace: Option<BatchPace>,
     pub(super) outcomes: Arc<RecentOutcomes>,
+    pub(super) answered: watch::Sender<Index>,
     pub(super) schedule: SnapshotSchedule,
     pub(super) published: Arc<Published>,
     pub(super) host: H,
@@ -135,6 +137,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         // Publish first, so that a client's next read on this node sees its command.
         self.applied(last);
         self.answer_clients(batch, outcomes);
+        self.answered.send_replace(last.index);
         Ok(())
     }
 

@@ -28,6 +28,7 @@ mod silent_voters;
 mod snapshots;
 mod solo;
 mod stale_reads;
+mod stragglers;
 mod transfers;
 mod watched_storage;
 mod watching;

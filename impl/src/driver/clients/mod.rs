@@ -1,6 +1,7 @@
 //! Passes the proposals and the reads of clients to the protocol, many in each step.
 
 pub(crate) mod earlier_reads;
+mod hold;
 pub(crate) mod reads;
 
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use quorate_sync::Published;
 use tokio::sync::watch;
 
 use self::earlier_reads::EarlierReadsSearch;
+use self::hold::ProposalHold;
 use self::reads::ReadRounds;
 use super::Driver;
 use crate::driver::errors::StopReason;
@@ -26,6 +28,7 @@ pub(crate) struct Clients {
     pub(super) pending: PendingProposals,
     /// Whether the last batch of proposals had only one.
     was_lone_proposal: bool,
+    pub(super) hold: ProposalHold,
     pub(super) reads: ReadRounds,
     pub(crate) earlier_reads: EarlierReadsSearch,
     pub(super) published: Arc<Published>,
@@ -43,6 +46,7 @@ impl Clients {
         Clients {
             pending: PendingProposals::default(),
             was_lone_proposal: false,
+            hold: ProposalHold::default(),
             reads: ReadRounds::new(run),
             earlier_reads,
             published,
@@ -113,9 +117,15 @@ impl<H: NodeHost> Driver<H> {
         }
 
         // The protocol gets only the number of the commands. Their bytes go to the storage.
-        let input = Input::Propose { count: taken.len() as u64 };
+        let count = taken.len();
+        let input = Input::Propose { count: count as u64 };
         let payloads = taken.iter().map(|proposal| Payload::clone(&proposal.payload)).collect();
         let now = self.take_step(input, ContentSource::Clients(payloads))?;
+
+        if self.effects.proposed.is_some() {
+            let most = self.upkeep.proposals_per_write(&self.limits);
+            self.clients.hold.proposed(count, most, self.node.log().last().index, now);
+        }
 
         // Includes waiting reads, so that their heartbeat round travels with the entries and a
         // flood of proposals cannot starve them.
