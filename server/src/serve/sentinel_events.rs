@@ -43,22 +43,48 @@ pub(super) fn between(
     events
 }
 
-/// The event if a replica or a Sentinel is new, has failed, or is back.
+/// The events if a replica or a Sentinel is new, has failed, or is back.
 fn of_node(
     role: &str,
     name: &str,
     before: Option<&ClientAddress>,
     now: &ClientAddress,
     master: &str,
-) -> Option<SentinelEvent> {
-    let channel = match before.filter(|before| before.address == now.address) {
-        None => format!("+{role}"),
-        Some(before) if before.is_up != now.is_up => health_channel(now),
-        Some(_) => return None,
-    };
-    Some((channel, format!("{role} {name} {} @ {master}", now.place())))
+) -> Vec<SentinelEvent> {
+    let before = before.filter(|before| before.address == now.address);
+    // Clients take a new node to be up, also an old master that was replaced as soon as it failed.
+    let was_up = before.is_none_or(|before| before.is_up);
+
+    let arrival = before.is_none().then(|| format!("+{role}"));
+    let health = (was_up != now.is_up).then(|| health_channel(now));
+    let text = format!("{role} {name} {} @ {master}", now.place());
+    arrival.into_iter().chain(health).map(|channel| (channel, text.clone())).collect()
 }
 
 fn health_channel(node: &ClientAddress) -> String {
     if node.is_up { "-sdown" } else { "+sdown" }.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn channels(was_up: Option<bool>, is_up: bool) -> Vec<String> {
+        let node = |is_up| ClientAddress { address: "10.0.0.1:6379".to_owned(), is_up };
+        let events = of_node("slave", "a", was_up.map(node).as_ref(), &node(is_up), "shop");
+        events.into_iter().map(|(channel, _)| channel).collect()
+    }
+
+    #[test]
+    fn a_new_replica_that_is_down_gets_both_events() {
+        assert_eq!(channels(None, false), ["+slave", "+sdown"]);
+        assert_eq!(channels(None, true), ["+slave"]);
+    }
+
+    #[test]
+    fn a_known_replica_gets_an_event_only_if_its_health_changes() {
+        assert_eq!(channels(Some(true), false), ["+sdown"]);
+        assert_eq!(channels(Some(false), true), ["-sdown"]);
+        assert!(channels(Some(false), false).is_empty());
+    }
 }
