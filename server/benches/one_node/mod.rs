@@ -30,8 +30,7 @@ struct NodeWorkload<'a> {
 pub(crate) fn compare(redis: &str, options: &CompareOptions) -> io::Result<()> {
     let tool = &redis.replace("-server", "-benchmark");
     if !is_installed(tool) {
-        eprintln!("{tool} is not installed, so the table for one node is left out");
-        return Ok(());
+        return Err(io::Error::other(format!("install {tool}, or add --only three-nodes")));
     }
     let found = |program: &PathBuf| Cluster::found_with(program, "compare", &[1]);
     let clusters: Vec<Cluster> = options.programs().map(found).collect();
