@@ -29,6 +29,8 @@ pub(crate) struct Clients {
     /// Whether the last batch of proposals had only one.
     was_lone_proposal: bool,
     pub(super) hold: ProposalHold,
+    /// Whether the last batch of reads had only one.
+    was_lone_read: bool,
     pub(super) reads: ReadRounds,
     pub(crate) earlier_reads: EarlierReadsSearch,
     pub(super) published: Arc<Published>,
@@ -47,6 +49,7 @@ impl Clients {
             pending: PendingProposals::default(),
             was_lone_proposal: false,
             hold: ProposalHold::default(),
+            was_lone_read: false,
             reads: ReadRounds::new(run),
             earlier_reads,
             published,
@@ -159,9 +162,17 @@ impl<H: NodeHost> Driver<H> {
     }
 
     /// Lets other clients ask first: each round costs two packets for each peer, however many reads it serves.
+    /// A lone client has nobody to wait for.
     pub(super) async fn gather_reads(&mut self) {
-        tokio::task::yield_now().await;
+        let is_lone_client = self.clients.was_lone_read
+            && self.inputs.taken_reads.len() == 1
+            && self.clients.reads.is_idle();
+        if !is_lone_client {
+            tokio::task::yield_now().await;
+        }
+
         self.take_waiting_reads();
+        self.clients.was_lone_read = self.inputs.taken_reads.len() == 1;
     }
 
     fn take_waiting_reads(&mut self) {

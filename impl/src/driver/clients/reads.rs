@@ -187,6 +187,11 @@ impl ReadPath {
     }
 
     async fn wait_for(&self, index: Index) -> Result<Index, ReadError> {
+        // The readers of a round would all contend for the lock of the watch.
+        if self.published.last_applied() >= index {
+            return Ok(index);
+        }
+
         let mut applied = self.applied.clone();
         let reached = applied.wait_for(|applied| *applied >= index).await;
         // After an error, the state machine has ended, so nothing more will be applied.
@@ -244,7 +249,7 @@ impl ReadRounds {
 
     /// Starts a round only to learn an index. None if a round is running.
     pub(crate) fn ask_without_clients(&mut self) -> Option<Token> {
-        self.asked.is_empty().then(|| self.begin_round())
+        self.is_idle().then(|| self.begin_round())
     }
 
     fn begin_round(&mut self) -> Token {
@@ -252,6 +257,11 @@ impl ReadRounds {
         self.next = Token(token.0.wrapping_add(1));
         self.asked.insert(token, std::mem::take(&mut self.queued));
         token
+    }
+
+    /// Whether no round is running.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.asked.is_empty()
     }
 
     /// The index of the first round that has succeeded since the node's start.
