@@ -16,12 +16,9 @@ use crate::storage::space::Space;
 /// How much of a file is read at once.
 const READ_AHEAD: usize = 1 << 20;
 
-/// A growing file gets this many zeros after a group of one page, so that the next groups overwrite them. The
-/// group waits for its zeros. With this many, fewer than 1 % of such groups do.
+/// A growing file gets this many zeros after a group, so that the next groups overwrite them. The group waits
+/// for its zeros. With this many, fewer than 1 % of the groups of one page do.
 const ZEROS: u32 = 512 << 10;
-
-/// Longer groups wait for zeros more often than that anyway, so their wait is kept short.
-const FEWER_ZEROS: u32 = 128 << 10;
 
 /// After a larger group, zeros would cost more than the growing file. A disk writes about so many bytes in the
 /// time that the growth adds to a sync.
@@ -197,8 +194,7 @@ impl<D: DiskFolder> LogEnd<D> {
         file.write_at(u64::from(place.offset), group)?;
         if end > self.length {
             self.length = end;
-            let zeros = if group.len() <= D::PAGE { ZEROS } else { FEWER_ZEROS };
-            let zeros = zeros.min(D::SEGMENT);
+            let zeros = ZEROS.min(D::SEGMENT);
             // A full disk still has room for the group itself.
             if group.len() < LARGE && file.write_at(end, &vec![0; zeros as usize]).is_ok() {
                 self.length += u64::from(zeros);
