@@ -2,10 +2,11 @@
 //!
 //! The rest thus has no type parameters, and is compiled once, with this crate's optimisation.
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use stateright::actor::{Actor, ActorModel, ActorModelState, Network};
 use stateright::{Expectation, Model};
 
+use crate::boundary::BoundaryProbe;
 use crate::interner::{Interner, SharedInterner, narrow};
 use crate::table::Local;
 use crate::{Error, Guide, Shown, Start, Step, Table};
@@ -27,6 +28,13 @@ pub(crate) trait Actors {
     fn summary(&self, local: u32) -> Option<u32>;
     /// Whether servers with these summaries are within the bounds together.
     fn allows(&self, summaries: &[u32]) -> bool;
+    /// Compares the guide with the boundary, on the `totals` and the `messages` that the search has met.
+    fn confirm_guide(
+        &self,
+        start: &Start,
+        totals: &Interner<Vec<u32>>,
+        messages: &[u32],
+    ) -> Result<(), Error>;
 
     /// Puts this server into the state that [`Actors::decides`] judges.
     fn show_server(&mut self, local: u32);
@@ -80,6 +88,30 @@ impl<'a, A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Guided<'a, A, C, G> {
         };
         guided.ask_guide();
         Ok((guided, start))
+    }
+
+    /// Whether the search would enter a state with these local states.
+    fn enters(&self, locals: &[u32]) -> bool {
+        let summaries = locals.iter().map(|it| self.summary(*it)).collect::<Option<Vec<u32>>>();
+        summaries.is_some_and(|it| self.allows(&it))
+    }
+
+    /// For each summary, its first and its last local state. Those that are refused alone count apart.
+    fn samples(&self) -> Vec<u32> {
+        let mut samples = Vec::new();
+        for is_reversed in [false, true] {
+            let mut locals = Vec::from_iter(0..self.table.locals.len());
+            if is_reversed {
+                locals.reverse();
+            }
+
+            let mut seen = HashSet::default();
+            samples.extend(locals.into_iter().filter(|local| {
+                let Local { server, state, .. } = &self.table.locals[*local];
+                seen.insert((*server, self.guide.summary(state), self.summary(*local).is_some()))
+            }));
+        }
+        samples
     }
 
     /// Asks about each local state that is new.
@@ -138,6 +170,26 @@ impl<A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Actors for Guided<'_, A, C,
     fn allows(&self, summaries: &[u32]) -> bool {
         let examples = summaries.iter().map(|it| self.examples[*it as usize]);
         self.guide.allows(&Vec::from_iter(examples.map(|it| self.table.state(it))))
+    }
+
+    fn confirm_guide(
+        &self,
+        start: &Start,
+        totals: &Interner<Vec<u32>>,
+        messages: &[u32],
+    ) -> Result<(), Error> {
+        let mut probe = BoundaryProbe::new(self.model, &self.table);
+        let enters = |locals: &[u32]| self.enters(locals);
+        probe.ignores_messages(&start.locals, messages)?;
+        probe.agrees_on_servers(&start.locals, 0..self.table.locals.len(), enters)?;
+
+        let samples = self.samples();
+        for number in 0..totals.len() {
+            let servers =
+                Vec::from_iter(totals[number].iter().map(|it| self.examples[*it as usize]));
+            probe.agrees_on_servers(&servers, samples.iter().copied(), enters)?;
+        }
+        Ok(())
     }
 
     fn show_server(&mut self, local: u32) {

@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use foldhash::HashSet;
+
 use crate::Error;
 use crate::actors::Actors;
 use crate::interner::{Interner, narrow};
@@ -14,6 +16,9 @@ use crate::table::{Event, Step};
 
 /// The value of an empty link that loses messages.
 pub(crate) const NO_MESSAGES: u32 = 0;
+
+/// So many different messages may enter a lossy link at once. Each further one doubles what can remain.
+pub(crate) const LARGEST_BURST: u32 = 12;
 
 /// How all links behave.
 #[derive(Clone, Copy)]
@@ -56,6 +61,8 @@ pub(crate) struct Changes {
     /// For each effect and each value, the positions in `results`, if they are known.
     known: Vec<Vec<Option<Range<u32>>>>,
     results: Vec<u32>,
+    /// Each effect and value for which the link has the delivered message, but no room for the sent ones.
+    pub(crate) overflows: HashSet<(u32, u32)>,
 }
 
 impl Changes {
@@ -67,6 +74,7 @@ impl Changes {
             all: Interner::new(),
             known: Vec::new(),
             results: Vec::new(),
+            overflows: HashSet::default(),
         }
     }
 
@@ -86,6 +94,8 @@ impl Changes {
             let link = layout.link(actors.ends(message))?;
             traffic.entry(link).or_default().sent.push(message);
         }
+
+        traffic.values().try_for_each(|it| self.links.admit_burst(&it.sent))?;
 
         let mut effects = Vec::from_iter(traffic.into_iter().map(|it| (it.0, Effect::Link(it.1))));
         if let Some(summary) = actors.summary(step.after)
@@ -127,6 +137,12 @@ impl Changes {
         let (level, effect) = &self.effects[number];
         let mut content = self.contents[*level][value].clone();
 
+        if let Effect::Link(traffic) = effect
+            && self.links.overflows(&content, traffic)
+        {
+            self.overflows.insert((number, value));
+        }
+
         let outcomes = match effect {
             Effect::Link(traffic) if self.links.is_redundant(&content, traffic) => BTreeSet::new(),
             Effect::Link(traffic) => match self.links.after(content, traffic) {
@@ -167,6 +183,22 @@ impl Links {
             messages.dedup();
         }
         (needs_no_room || messages.len() <= self.room).then_some(messages)
+    }
+
+    /// Whether only the lack of room prevents this traffic.
+    fn overflows(&self, messages: &[u32], traffic: &Traffic) -> bool {
+        traffic.delivered.is_none_or(|it| messages.contains(&it))
+            && self.after(messages.to_vec(), traffic).is_none()
+    }
+
+    /// Refuses messages of which too many different parts could remain.
+    pub(crate) fn admit_burst(&self, messages: &[u32]) -> Result<(), Error> {
+        let mut sorted = messages.to_vec();
+        sorted.sort_unstable();
+
+        let choices = sorted.chunk_by(u32::eq).map(|copies| copies.len() + 1);
+        let is_too_large = choices.fold(1, usize::saturating_mul) > 1 << LARGEST_BURST;
+        if self.is_lossy && is_too_large { Err(Error::Burst(messages.len())) } else { Ok(()) }
     }
 
     /// Whether the link could first lose one of these messages, and still end up the same.

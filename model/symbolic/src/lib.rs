@@ -15,10 +15,12 @@
 //! | `saturation.rs`, `inboxes.rs` | finds the reachable states, and the messages that can arrive in them |
 //! | `relations.rs`, `changes.rs`, `layout.rs` | what a step does to each level of the diagram, and the order of the levels |
 //! | `actors.rs` | the model and its guide as plain numbers |
+//! | `boundary.rs` | compares the guide with the model's boundary |
 //! | `table.rs`, `shown.rs` | the [`Table`] of learned steps, which other searches can use too |
 //! | `diagrams/`, `cache.rs` | sets of states |
 
 mod actors;
+mod boundary;
 mod cache;
 mod changes;
 mod diagrams;
@@ -43,6 +45,7 @@ use std::hash::Hash;
 
 use stateright::actor::{Actor, ActorModelAction};
 
+use changes::LARGEST_BURST;
 pub use plain::{Plain, next_state};
 pub use search::{Outcome, Search};
 pub use shown::Shown;
@@ -55,8 +58,9 @@ pub type Action<A> = ActorModelAction<<A as Actor>::Msg, <A as Actor>::Timer, <A
 
 /// What the search must know about a model, and cannot learn from its actors.
 ///
-/// The search cannot take the model's `within_boundary` apart. So it trusts that [`Guide::allows`]
-/// says the same, and that the boundary reads no messages.
+/// The search cannot take the model's `within_boundary` apart. So [`Guide::allows`] must say the same,
+/// and the boundary must read no messages. A search that has found all states tests both on samples,
+/// and returns an error if they fail. The samples have each state of a server, but not each combination.
 pub trait Guide<A: Actor> {
     /// All that the boundary compares or adds up across servers.
     type Summary: Eq + Hash;
@@ -65,6 +69,7 @@ pub trait Guide<A: Actor> {
     type Outline: Eq + Hash;
 
     /// Whether these servers are within the boundary. The search asks about one server, or about all.
+    /// It never enters a state with a server that is refused alone.
     fn allows(&self, servers: &[&A::State]) -> bool;
 
     /// Among servers that are each allowed, one may replace another that has the same summary.
@@ -114,7 +119,8 @@ pub enum Reads {
     OneLink,
     /// Like [`Reads::OneLink`], but of each server only its outline.
     OutlinesAndOneLink,
-    /// Anything. The condition sees every state, which takes too long beyond some billion states.
+    /// All servers and messages. The condition sees every state, which takes too long beyond some billion
+    /// states. It [never sees which message has arrived last](Outcome::hides_last_delivery).
     Everything,
 }
 
@@ -134,6 +140,12 @@ pub enum Error {
     BadOrder,
     /// The first state is outside the boundary.
     BadStart,
+    /// The model's boundary and the guide disagree about some servers.
+    BoundaryOnServers,
+    /// The model's boundary reads messages.
+    BoundaryOnMessages,
+    /// A lossy link gets so many messages at once. Too many different parts of them could remain.
+    Burst(usize),
     /// There are 2^128 states or more.
     TooManyStates,
     /// The plain model does not confirm the run that the search has found for this property.
@@ -155,6 +167,20 @@ impl Display for Error {
             Error::BadStart => {
                 f.write_str("The first state is outside the bounds. Widen the bounds.")
             }
+            Error::BoundaryOnServers => f.write_str(
+                "The guide and the model's boundary disagree about some servers. Let the guide refuse \
+                 a single server only if no other servers make it allowed, and put all that the \
+                 boundary compares into its summary.",
+            ),
+            Error::BoundaryOnMessages => f.write_str(
+                "The symbolic search cannot obey a boundary that reads messages. Bound each link \
+                 with `room` instead, or use Stateright's search.",
+            ),
+            Error::Burst(messages) => write!(
+                f,
+                "A lossy link gets {messages} messages at once, and the symbolic search cannot list \
+                 all ways to lose some of them. Send at most {LARGEST_BURST} different messages at once."
+            ),
             Error::TooManyStates => {
                 f.write_str("The count of states needs more than 128 bits. Lower a bound.")
             }

@@ -22,6 +22,9 @@ use crate::relations::{Choice, Relation, any_of};
 use crate::watch::Watch;
 use crate::{Error, Start, Step};
 
+/// A link with so many results of one step is more than a small piece of work, and so gets a report.
+const MANY_RESULTS: usize = 256;
+
 /// Steps as saturation needs them: the server's next state, and what they do further down.
 #[derive(Clone, Copy)]
 struct Move {
@@ -42,6 +45,8 @@ pub(crate) struct Space<'a> {
     pub(crate) diagrams: Diagrams,
     pub(crate) changes: Changes,
     pub(crate) watch: Watch<'a>,
+    /// Whether some state has a step that only a full link prevents.
+    pub(crate) has_cut_steps: bool,
     choices: Interner<Choice>,
     images: Cache,
     inboxes: Inboxes,
@@ -83,6 +88,7 @@ impl<'a> Space<'a> {
             layout,
             diagrams: Diagrams::new(),
             watch,
+            has_cut_steps: false,
             choices: Interner::new(),
             images: Cache::new(),
             inboxes: Inboxes::new(),
@@ -99,6 +105,7 @@ impl<'a> Space<'a> {
         let summaries = summaries.collect::<Option<Vec<u32>>>();
         let summaries = summaries.filter(|it| self.actors.allows(it)).ok_or(Error::BadStart)?;
         let messages = self.by_level(&start.messages)?;
+        messages.iter().try_for_each(|it| self.changes.links.admit_burst(it))?;
 
         let mut set = END;
         for level in (0..self.layout.levels.len()).rev() {
@@ -120,6 +127,16 @@ impl<'a> Space<'a> {
             set = self.diagrams.finish(draft);
         }
         Ok(set)
+    }
+
+    /// Tests that the model's boundary agrees with the guide, on all that the search has met.
+    pub(crate) fn confirm_guide(&self, start: &Start) -> Result<(), Error> {
+        let contents = &self.changes.contents;
+        let links = self.layout.links().map(|level| &contents[level]);
+        let held = links.flat_map(|link| (0..link.len()).flat_map(|value| &link[value]));
+
+        let messages = Vec::from_iter(held.copied());
+        self.actors.confirm_guide(start, &contents[self.layout.totals()], &messages)
     }
 
     /// For each level, the messages that are on its link, sorted.
@@ -351,9 +368,20 @@ impl<'a> Space<'a> {
         for position in self.diagrams.positions(set) {
             let Edge { value, child } = self.diagrams.edge(position);
             let results = self.changes.apply(effect, value, self.actors);
+            if results.len() >= MANY_RESULTS {
+                self.report();
+                if self.watch.is_stopped {
+                    return;
+                }
+            }
+
             if !results.is_empty() {
                 let child = self.image(child, level + 1, rest);
                 results.for_each(|it| self.diagrams.add(self.changes.result(it), child));
+            } else if !self.has_cut_steps && self.changes.overflows.contains(&(effect, value)) {
+                // The lower levels may forbid the step anyway, or note a cut of their own.
+                let is_possible = self.image(child, level + 1, rest) != EMPTY;
+                self.has_cut_steps |= is_possible;
             }
         }
     }

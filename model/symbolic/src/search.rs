@@ -14,7 +14,7 @@ use crate::layout::Layout;
 use crate::run::Walk;
 use crate::saturation::{Size, Space};
 use crate::watch::Watch;
-use crate::{Action, Error, Guide, Progress, Question, Stage, Start, Turn, next_state};
+use crate::{Action, Error, Guide, Progress, Question, Reads, Stage, Start, Turn, next_state};
 
 /// The first rounds are short, so that a near violation ends the search at once.
 const FIRST_ROUND: Size = Size { cells: 256, steps: 16 };
@@ -42,6 +42,12 @@ pub struct Outcome<Action> {
     pub states: u128,
     /// Whether these are all states of the model, and each question has met them all or is decided.
     pub is_complete: bool,
+    /// Whether some state has a step that only a full link prevents. If a complete search has none, more
+    /// room would add no state.
+    pub has_cut_steps: bool,
+    /// Whether a condition may read everything, and the network duplicates. Stateright's states then also
+    /// name the message that has arrived last. This search shows the condition `None` there.
+    pub hides_last_delivery: bool,
     /// The positions of the properties that some state has decided.
     pub decided: Vec<usize>,
     /// The position of a goal, and a run that decides it. [The plain model](crate::Plain) has replayed
@@ -78,15 +84,21 @@ impl Search<'_> {
         };
 
         let space = Space::new(&mut actors, layout, links, Watch::new(self.progress));
-        let Outcome { states, is_complete, decided, run } =
-            self.rounds(space, &start, few_cells)?;
+        let found = self.rounds(space, &start, few_cells)?;
 
-        let run = run.map(|(goal, turns)| {
+        let run = found.run.map(|(goal, turns)| {
             let actions = turns.into_iter().map(|turn| actors.table.action(turn));
             let replayed = self.replay(model, goal, actions);
             replayed.map(|it| (goal, it)).ok_or(Error::FalseRun(model.properties[goal].name))
         });
-        Ok(Outcome { states, is_complete, decided, run: run.transpose()? })
+        Ok(Outcome {
+            states: found.states,
+            is_complete: found.is_complete,
+            has_cut_steps: found.has_cut_steps,
+            hides_last_delivery: found.hides_last_delivery,
+            decided: found.decided,
+            run: run.transpose()?,
+        })
     }
 
     fn rounds(
@@ -123,6 +135,7 @@ impl Search<'_> {
             space.watch.states = count;
             is_complete = top.is_closed();
             if is_complete {
+                space.confirm_guide(start)?;
                 break;
             }
             space.report();
@@ -139,7 +152,16 @@ impl Search<'_> {
                 round.cells += round.cells / 4;
             }
         }
-        Ok(Outcome { states: space.watch.states, is_complete, decided: judge.decided, run })
+
+        let reads_everything = self.questions.iter().any(|it| it.reads == Reads::Everything);
+        Ok(Outcome {
+            states: space.watch.states,
+            is_complete,
+            has_cut_steps: space.has_cut_steps,
+            hides_last_delivery: reads_everything && space.changes.links.duplicates,
+            decided: judge.decided,
+            run,
+        })
     }
 
     /// Takes the actions in the plain model, up to the first state that decides the goal.

@@ -11,7 +11,7 @@ use stateright::{Checker, Model, Path};
 use super::planted::IS_PLANTED;
 use super::random::{RandomActor, RandomModel, State, draw, model};
 use crate::plain::in_flight;
-use crate::{Action, Guide, Outcome, Plain, Question, Reads, Search};
+use crate::{Action, Guide, Outcome, Plain, Question, Reads, Search, next_state};
 
 /// No search of these models reports so often, unless a bug keeps it from ending.
 const MOST_REPORTS: usize = 10_000;
@@ -67,7 +67,21 @@ fn agrees(seed: u64, expected: &HashSet<State>) -> bool {
     let question = Question { property: 0, reads: Reads::Everything, is_goal: true };
     let outcome = search(&model, seed, question);
 
-    outcome.is_complete && outcome.states == expected.len() as u128 && noted(&model) == *expected
+    outcome.is_complete
+        && outcome.states == expected.len() as u128
+        && noted(&model) == *expected
+        && outcome.has_cut_steps == expected.iter().any(|state| has_cut_step(&model, state))
+}
+
+/// Whether more room would allow another step in this state.
+fn has_cut_step(model: &RandomModel, state: &State) -> bool {
+    let mut actions = Vec::new();
+    model.actions(state, &mut actions);
+
+    actions.iter().any(|action| {
+        let fits = |room| next_state(model, room, state, action.clone()).is_some();
+        !fits(model.cfg.room) && fits(usize::MAX)
+    })
 }
 
 #[test]

@@ -9,7 +9,7 @@ use stateright::actor::{Actor, ActorModel, Id, Network, Out, model_timeout};
 
 use crate::{Action, Error, Guide, Outcome, Progress, Question, Reads, Search};
 
-type Counters = ActorModel<Counter, ()>;
+type Counters = ActorModel<Counter, Below>;
 
 /// Counts up at each timeout, and then does something else.
 #[derive(Clone, Copy)]
@@ -37,6 +37,7 @@ impl Actor for Counter {
 }
 
 /// Each counter stays below this number.
+#[derive(Clone)]
 struct Below(u64);
 
 impl Guide<Counter> for Below {
@@ -57,7 +58,9 @@ impl Guide<Counter> for Below {
 }
 
 fn counters(count: usize, counter: Counter) -> Counters {
-    ActorModel::new((), ()).actors(vec![counter; count])
+    ActorModel::new(Below(0), ())
+        .actors(vec![counter; count])
+        .within_boundary(|below, state| state.actor_states.iter().all(|it| **it < below.0))
 }
 
 fn search_until(
@@ -70,7 +73,9 @@ fn search_until(
     let progress =
         |it| if is_enough(it) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
 
-    Search { room: 1, questions: &questions, progress: &progress }.run(model, &Below(bound))
+    let mut model = model.clone();
+    model.cfg = Below(bound);
+    Search { room: 1, questions: &questions, progress: &progress }.run(&model, &model.cfg)
 }
 
 fn search(model: &Counters, bound: u64) -> Result<Outcome<Action<Counter>>, Error> {
