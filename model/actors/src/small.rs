@@ -9,7 +9,7 @@ use std::hash::{Hash, Hasher};
 
 use quorate_symbolic::{Event, Shown, Table, Turn};
 use smallvec::SmallVec;
-use stateright::actor::Envelope;
+use stateright::actor::{Envelope, Network};
 use stateright::{Expectation, Model, Property};
 use thread_local::ThreadLocal;
 
@@ -110,7 +110,7 @@ impl SmallModel {
     pub(crate) fn after(&self, state: &SmallState, turn: Turn) -> SmallState {
         let messages = state.messages.clone();
         let mut next = SmallState { messages, class: None, ..*state };
-        let duplicates = self.model.cfg.duplicates;
+        let duplicates = self.duplicates();
 
         match turn {
             Turn::Loss(message) => next.remove(message),
@@ -119,6 +119,8 @@ impl SmallModel {
                 next.locals[step.server] = step.after;
 
                 match step.event {
+                    // No symbolic search tells states apart by the last arrival.
+                    Event::Message(_) if duplicates && self.model.cfg.is_symbolic() => {}
                     Event::Message(message) if duplicates => next.arrived = Some(message),
                     Event::Message(message) => next.remove(message),
                     Event::Timer(_) => {}
@@ -141,6 +143,27 @@ impl SmallModel {
 
         let servers = self.locals(state).iter().map(|it| &**self.table.state(*it));
         self.model.cfg.has_room_for(servers, || self.messages(state), state.messages.len())
+    }
+
+    fn duplicates(&self) -> bool {
+        matches!(self.model.init_network, Network::UnorderedDuplicating(..))
+    }
+
+    /// Whether the step sends on a link that is not empty, and then holds [too much](quorate_symbolic::Plain).
+    fn overfills_a_link(&self, state: &SmallState, turn: Turn, next: &SmallState) -> bool {
+        let (Turn::Step(number), true) = (turn, self.model.cfg.bounds_links()) else {
+            return false;
+        };
+        let step = self.table.step(number);
+        let link =
+            |message: &u32| (self.table.message(*message).src, self.table.message(*message).dst);
+
+        step.sent.iter().map(link).any(|own| {
+            let held = |it: &SmallState| it.messages.iter().filter(|it| link(it) == own).count();
+            let is_taken = matches!(step.event, Event::Message(it) if link(&it) == own);
+            let kept = held(state) - usize::from(is_taken && !self.duplicates());
+            kept > 0 && held(next) > self.model.cfg.in_flight
+        })
     }
 
     fn locals<'s>(&self, state: &'s SmallState) -> &'s [u32] {
@@ -203,7 +226,8 @@ impl Model for SmallModel {
 
     /// `None` also if the step exceeds a bound.
     fn next_state(&self, state: &SmallState, turn: Turn) -> Option<SmallState> {
-        self.entered(self.after(state, turn))
+        let next = self.after(state, turn);
+        if self.overfills_a_link(state, turn, &next) { None } else { self.entered(next) }
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

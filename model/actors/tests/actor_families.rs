@@ -480,6 +480,8 @@ fn report_with_states(
         Outcome {
             scenario,
             states,
+            combinations: None,
+            repeats: 0,
             walks: 0,
             highest_term: Term(0),
             verdicts: property_names().map(|property| (property, verdict)).collect(),

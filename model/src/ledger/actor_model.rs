@@ -36,7 +36,7 @@ pub(super) struct Scenario {
     #[serde(default)]
     pub(super) bounds: String,
     pub(super) states: u64,
-    /// Only the symbolic search writes this.
+    /// Only the symbolic searches write this.
     states_as_text: Option<String>,
     pub(super) properties: BTreeMap<String, String>,
 }
@@ -144,7 +144,7 @@ impl ActorResults {
 
         let names = joined(holding.iter().map(|it| format!("`{}`", it.name)), ", ");
         format!(
-            "It holds in {names}: {} states.",
+            "It holds in {names}: {} combinations of servers.",
             grouped(holding.iter().map(|it| it.states).sum())
         )
     }

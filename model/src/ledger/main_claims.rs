@@ -34,26 +34,25 @@ const EARLIER_PRE_VOTE: &str = " Raft still lets a leader be deposed after a han
 const DEEP: &str =
     "Actor model [with 2 messages in flight](model/actors/README.md#two-messages-in-flight)";
 
-const SYMBOLIC: &str = "Actor model [with everything at once](#everything-at-once)";
+const SYMBOLIC: &str = "Actor model [on any network](#any-network)";
 
-/// `.ci/long actor-symbolic` repeats these searches, and compares their counts with the model's page.
-const EVERYTHING: &str = "
-### Everything at once
+/// Two stages of `.ci/long` repeat these searches, and compare their counts with the model's page.
+const ANY_NETWORK: &str = "
+### Any network
 
-A *symbolic search* stores all states of the actor model as one decision diagram. So each link between two servers can hold a message at the same time.
-In all its scenarios, messages are lost and repeated, and any server crashes any number of times. The default check has the two scenarios that are named above.
-[These searches](model/actors/README.md#everything-at-once) find no violation either, and `.ci/long actor-symbolic` repeats them:
+In these searches, the network delays, reorders, repeats and loses any number of messages, any server campaigns, and any server crashes any number of times.
+The default check has the scenarios that are named above. [All of them](model/actors/README.md#any-network) find no violation, and `.ci/long actor-any-network` repeats them:
 
-- `everything`: each of the 25 changes of voters among up to three servers, with two terms, any rivals, and two leaders that send entries.
-- `everything-lease`: the same with a lease. The clocks stop after one election timeout, and a restarted server waits that long before it votes.
-  So unless a leader hands over, **a server that restarts after a vote cannot vote again in that term**. `everything` has that case.
-- `everything-five`: three voters become five, in more than 10^16 states. It has two terms, two rivals and no lease, and its second leader sends no entries.
-- Seven scenarios of up to three servers each add one feature: handovers, snapshots, a command, a third term, lost disks or slow disks. None has a lease.
-- `everything-failover` and `everything-misled`: any follower of three voters believes at any time that its leader is gone. The first has clocks and no lease. In the second, two servers have leases.
+- Each of the 25 changes of voters among up to three servers, with two terms, and two leaders that send entries.
+- Three terms with three voters, or two terms with four. Four terms meet one change of voters, but only the first leader sends entries then.
+- A lease, with two terms. The clocks stop after one election timeout, so **a server that restarts after a vote cannot vote again in that term**. Beside a change of voters, only the first leader sends entries.
+- One further feature at a time, with two terms: handovers, snapshots, a command, lost disks, slow disks, or followers that believe their leader to be gone. At most two messages wait for one slow write.
 
-No message overtakes another on its link, unless one step has sent both. None of these scenarios has a read by Read-Index.
-The search uses no fingerprints and no canonical names, but its servers forget old times. It trusts its own diagrams, its table of the actors' steps, a summary of what the bounds compare across servers,
-and a list of what each property reads. Tests compare its states with Stateright's in small scenarios, and a plain replay confirms each counterexample.
+None of these scenarios has five servers or a read by Read-Index. With one message on each link, [a second symbolic search](model/actors/README.md#everything-at-once) lets three voters become five, and lets each change meet a lease. `.ci/long actor-symbolic` repeats that.
+
+Both searches use no fingerprints and no canonical names, but their servers forget old times. They trust their own code, their table of the actors' steps, a summary of what the bounds compare across servers,
+and a list of what each property reads. They do not trust the guess that an old message is like another: each state of its receiver must confirm that.
+Tests compare both with plain searches in small scenarios, and a plain replay confirms each counterexample.
 ";
 
 /// Whether the beginning of the page states this claim.
@@ -110,7 +109,7 @@ Among five servers, that election is in the large family `change-duel-five`, whi
         // Writing into a String cannot fail.
         let _ = writeln!(text, "\n{}", lines.join("\n"));
     }
-    text + EVERYTHING
+    text + ANY_NETWORK
 }
 
 fn checked(claim: Claim, results: &ResultFile) -> String {

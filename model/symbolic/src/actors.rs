@@ -26,6 +26,9 @@ pub(crate) trait Actors {
     fn outline(&self, local: u32) -> u32;
     /// `None` if this server alone is outside the bounds.
     fn summary(&self, local: u32) -> Option<u32>;
+    fn milestones(&self, local: u32) -> u64;
+    /// What each [`Merge`](crate::Merge) of this message needs of each server, and its stand-in.
+    fn merges(&self, message: u32) -> Vec<(Vec<u64>, Option<u32>)>;
     /// Whether servers with these summaries are within the bounds together.
     fn allows(&self, summaries: &[u32]) -> bool;
     /// Compares the guide with the boundary, on the `totals` and the `messages` that the search has met.
@@ -165,6 +168,22 @@ impl<A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Actors for Guided<'_, A, C,
 
     fn summary(&self, local: u32) -> Option<u32> {
         self.advice[local as usize].summary
+    }
+
+    fn milestones(&self, local: u32) -> u64 {
+        self.guide.milestones(self.table.state(local))
+    }
+
+    fn merges(&self, message: u32) -> Vec<(Vec<u64>, Option<u32>)> {
+        let mut merges = Vec::new();
+        for merge in self.guide.merges(self.table.message(message)) {
+            let mut needs = vec![0; self.model.actors.len()];
+            for (server, milestones) in merge.needs {
+                needs[server] |= milestones;
+            }
+            merges.push((needs, merge.stand_in.map(|it| self.table.number_of(it))));
+        }
+        merges
     }
 
     fn allows(&self, summaries: &[u32]) -> bool {

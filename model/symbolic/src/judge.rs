@@ -96,6 +96,16 @@ impl Judge {
     }
 }
 
+/// The number of different combinations of servers in these states. `None` beyond 128 bits.
+pub(crate) fn count_combinations(space: &mut Space, states: Set) -> Option<u128> {
+    let mut levels = Vec::from_iter(space.layout.servers());
+    levels.sort_unstable();
+
+    let view = View { levels, is_outlined: false, questions: Vec::new(), judged: EMPTY };
+    let servers = view.project(space, states, 0, &mut HashMap::default());
+    space.diagrams.count(servers)
+}
+
 /// Goes through the new combinations of one view.
 struct Listing<'l, 'a> {
     space: &'l mut Space<'a>,

@@ -1,15 +1,18 @@
-//! Searches a Stateright actor model, and stores all its states in one decision diagram.
+//! Searches a Stateright actor model by whole sets of states.
 //!
-//! Billions of states consist of only some thousand states of single servers. So the search calls
-//! the real actor once for each such state and each timer or message, and applies that step to whole
-//! sets of states. The method is *saturation* (Ciardo, Lüttgen and Siminiceanu, 2001).
+//! Billions of states consist of only some thousand states of single servers. So a search calls the real
+//! actor once for each such state and each timer or message, and keeps that step in a [`Table`].
 //!
-//! A *link* carries the messages from one server to another. [`Plain`] defines how many it holds,
-//! and lets Stateright search the same states one by one.
+//! - [`AnyNetwork`] has no bound on messages. `classes/mod.rs` explains its method.
+//! - [`Search`] bounds each *link* from one server to another, and so reaches larger clusters. It stores
+//!   all states in one decision diagram, by *saturation* (Ciardo, Lüttgen and Siminiceanu, 2001).
+//!
+//! [`Plain`] defines how many messages a link holds, and lets Stateright search the same states one by one.
 //!
 //! | file | what it holds |
 //! |---|---|
-//! | `search.rs` | the rounds of a search: saturate, judge, free memory |
+//! | `classes/` | the search on any network |
+//! | `search.rs` | the rounds of the search with diagrams: saturate, judge, free memory |
 //! | `run.rs` | the way back from a violation to the first state |
 //! | `judge.rs` | which states a condition gets to see |
 //! | `saturation.rs`, `inboxes.rs` | finds the reachable states, and the messages that can arrive in them |
@@ -23,6 +26,7 @@ mod actors;
 mod boundary;
 mod cache;
 mod changes;
+mod classes;
 mod diagrams;
 mod inboxes;
 mod interner;
@@ -43,9 +47,10 @@ mod watch;
 use std::fmt::{self, Display, Formatter};
 use std::hash::Hash;
 
-use stateright::actor::{Actor, ActorModelAction};
+use stateright::actor::{Actor, ActorModelAction, Envelope};
 
 use changes::LARGEST_BURST;
+pub use classes::{AnyNetwork, Merge};
 pub use plain::{Plain, next_state};
 pub use search::{Outcome, Search};
 pub use shown::Shown;
@@ -93,6 +98,18 @@ pub trait Guide<A: Actor> {
     fn rank(&self, _server: &A::State) -> u128 {
         0
     }
+
+    /// A bit for each *milestone* that the server has reached: a fact that no later step should undo.
+    /// Only a search on [any network](AnyNetwork) asks, and it ignores each bit that some step clears.
+    fn milestones(&self, _server: &A::State) -> u64 {
+        0
+    }
+
+    /// What may stand for this message on [any network](AnyNetwork). The last merge whose milestones are
+    /// reached counts. A wrong one costs only time. Stand-ins are merged too, and must not be endless.
+    fn merges(&self, _message: &Envelope<A::Msg>) -> Vec<Merge<A::Msg>> {
+        Vec::new()
+    }
 }
 
 /// A property or witness to judge. A state *decides* an `Always` property by breaking it, and a
@@ -114,8 +131,8 @@ pub enum Reads {
     Outlines,
     /// The servers and their timers. The condition sees each combination of servers once, without messages.
     Servers,
-    /// Also messages, but the messages on one link suffice to decide. The condition sees each combination
-    /// of servers with the messages of each link in turn.
+    /// Also whether some one message is in flight. The condition sees each combination of servers with the
+    /// messages of each link in turn, or on any network with each message.
     OneLink,
     /// Like [`Reads::OneLink`], but of each server only its outline.
     OutlinesAndOneLink,
@@ -146,6 +163,8 @@ pub enum Error {
     BoundaryOnMessages,
     /// A lossy link gets so many messages at once. Too many different parts of them could remain.
     Burst(usize),
+    /// On any network, this condition would have to see each subset of all messages.
+    ReadsEverything(&'static str),
     /// There are 2^128 states or more.
     TooManyStates,
     /// The plain model does not confirm the run that the search has found for this property.
@@ -180,6 +199,11 @@ impl Display for Error {
                 f,
                 "A lossy link gets {messages} messages at once, and the symbolic search cannot list \
                  all ways to lose some of them. Send at most {LARGEST_BURST} different messages at once."
+            ),
+            Error::ReadsEverything(property) => write!(
+                f,
+                "{property} may read all messages, and any network has too many sets of them. Say \
+                 what that condition reads, or bound the messages."
             ),
             Error::TooManyStates => {
                 f.write_str("The count of states needs more than 128 bits. Lower a bound.")

@@ -7,7 +7,8 @@ use std::iter::repeat_n;
 use stateright::actor::{Actor, ActorModel, ActorModelAction, ActorModelState, Envelope, Network};
 use stateright::{Expectation, Model, Property};
 
-use crate::Action;
+use crate::actors::decides;
+use crate::{Action, Error};
 
 /// A model whose links each hold `room` messages, for Stateright's searches. Its only property says
 /// that all `Always` properties of the model are true.
@@ -76,6 +77,28 @@ pub fn next_state<A: Actor<Msg: Ord, Timer: Ord>, C>(
     let sent = in_flight(&sent);
     let is_refused = crowded.any(|it| count_on_link(&sent, it) > 0 && count_on_link(&kept, it) > 0);
     (!is_refused).then_some(next)
+}
+
+/// Takes the actions in the plain model, up to the first state that decides the goal.
+pub(crate) fn replay<A: Actor<Msg: Ord, Timer: Ord>, C>(
+    model: &ActorModel<A, C>,
+    room: usize,
+    goal: usize,
+    mut actions: impl Iterator<Item = Action<A>>,
+) -> Result<Vec<Action<A>>, Error> {
+    let false_run = || Error::FalseRun(model.properties[goal].name);
+    let mut state = model.init_states().remove(0);
+    let mut taken = Vec::new();
+
+    while !decides(model, goal, &state) {
+        let mut possible = Vec::new();
+        model.actions(&state, &mut possible);
+        let action = actions.next().filter(|it| possible.contains(it)).ok_or_else(false_run)?;
+
+        state = next_state(model, room, &state, action.clone()).ok_or_else(false_run)?;
+        taken.push(action);
+    }
+    Ok(taken)
 }
 
 /// The earlier messages that stay in flight after this action, and the messages that it sends.

@@ -3,18 +3,18 @@
 use std::iter::once;
 use std::ops::ControlFlow;
 
-use stateright::Model;
 use stateright::actor::{Actor, ActorModel, LossyNetwork, Network};
 
-use crate::actors::{Guided, decides};
+use crate::actors::Guided;
 use crate::changes::Links;
 use crate::diagrams::EMPTY;
-use crate::judge::Judge;
+use crate::judge::{Judge, count_combinations};
 use crate::layout::Layout;
+use crate::plain::replay;
 use crate::run::Walk;
 use crate::saturation::{Size, Space};
 use crate::watch::Watch;
-use crate::{Action, Error, Guide, Progress, Question, Reads, Stage, Start, Turn, next_state};
+use crate::{Action, Error, Guide, Progress, Question, Reads, Stage, Start, Turn};
 
 /// The first rounds are short, so that a near violation ends the search at once.
 const FIRST_ROUND: Size = Size { cells: 256, steps: 16 };
@@ -40,6 +40,12 @@ pub struct Search<'a> {
 pub struct Outcome<Action> {
     /// The number of states. After a goal, it also counts some that were not judged.
     pub states: u128,
+    /// How many of them differ in their servers. Only a complete search has counted all of them.
+    pub combinations: u128,
+    /// How many classes a search on [any network](crate::AnyNetwork) has judged. It measures the work.
+    pub classes: usize,
+    /// How often such a search began again, because it had to take back a [`Merge`](crate::Merge).
+    pub repeats: usize,
     /// Whether these are all states of the model, and each question has met them all or is decided.
     pub is_complete: bool,
     /// Whether some state has a step that only a full link prevents. If a complete search has none, more
@@ -53,6 +59,27 @@ pub struct Outcome<Action> {
     /// The position of a goal, and a run that decides it. [The plain model](crate::Plain) has replayed
     /// the run. If the caller ends the search, a goal may be decided and still have no run.
     pub run: Option<(usize, Vec<Action>)>,
+}
+
+impl Outcome<Turn> {
+    /// The same outcome, with the actions that `replay` makes of its goal and its turns.
+    pub(crate) fn with_run<Action>(
+        self,
+        replay: impl FnOnce(usize, Vec<Turn>) -> Result<Vec<Action>, Error>,
+    ) -> Result<Outcome<Action>, Error> {
+        let run = self.run.map(|(goal, turns)| replay(goal, turns).map(|it| (goal, it)));
+        Ok(Outcome {
+            states: self.states,
+            combinations: self.combinations,
+            classes: self.classes,
+            repeats: self.repeats,
+            is_complete: self.is_complete,
+            has_cut_steps: self.has_cut_steps,
+            hides_last_delivery: self.hides_last_delivery,
+            decided: self.decided,
+            run: run.transpose()?,
+        })
+    }
 }
 
 impl Search<'_> {
@@ -86,18 +113,9 @@ impl Search<'_> {
         let space = Space::new(&mut actors, layout, links, Watch::new(self.progress));
         let found = self.rounds(space, &start, few_cells)?;
 
-        let run = found.run.map(|(goal, turns)| {
+        found.with_run(|goal, turns| {
             let actions = turns.into_iter().map(|turn| actors.table.action(turn));
-            let replayed = self.replay(model, goal, actions);
-            replayed.map(|it| (goal, it)).ok_or(Error::FalseRun(model.properties[goal].name))
-        });
-        Ok(Outcome {
-            states: found.states,
-            is_complete: found.is_complete,
-            has_cut_steps: found.has_cut_steps,
-            hides_last_delivery: found.hides_last_delivery,
-            decided: found.decided,
-            run: run.transpose()?,
+            replay(model, self.room, goal, actions)
         })
     }
 
@@ -113,6 +131,7 @@ impl Search<'_> {
         let mut round = FIRST_ROUND;
         let mut run = None;
         let mut is_complete = false;
+        let mut combinations = 0;
 
         while !space.watch.is_stopped {
             let found = space.states(&top);
@@ -136,6 +155,7 @@ impl Search<'_> {
             is_complete = top.is_closed();
             if is_complete {
                 space.confirm_guide(start)?;
+                combinations = count_combinations(&mut space, found).ok_or(Error::TooManyStates)?;
                 break;
             }
             space.report();
@@ -156,35 +176,14 @@ impl Search<'_> {
         let reads_everything = self.questions.iter().any(|it| it.reads == Reads::Everything);
         Ok(Outcome {
             states: space.watch.states,
+            combinations,
+            classes: 0,
+            repeats: 0,
             is_complete,
             has_cut_steps: space.has_cut_steps,
             hides_last_delivery: reads_everything && space.changes.links.duplicates,
             decided: judge.decided,
             run,
         })
-    }
-
-    /// Takes the actions in the plain model, up to the first state that decides the goal.
-    fn replay<A: Actor<Msg: Ord, Timer: Ord>, C>(
-        &self,
-        model: &ActorModel<A, C>,
-        goal: usize,
-        mut actions: impl Iterator<Item = Action<A>>,
-    ) -> Option<Vec<Action<A>>> {
-        let mut state = model.init_states().remove(0);
-        let mut taken = Vec::new();
-
-        while !decides(model, goal, &state) {
-            let action = actions.next()?;
-            let mut possible = Vec::new();
-            model.actions(&state, &mut possible);
-            if !possible.contains(&action) {
-                return None;
-            }
-
-            state = next_state(model, self.room, &state, action.clone())?;
-            taken.push(action);
-        }
-        Some(taken)
     }
 }

@@ -116,6 +116,11 @@ impl<A: Actor<Timer: Ord>> Table<A> {
         &self.messages[number]
     }
 
+    /// The number of this message, which no server needs to have sent.
+    pub(crate) fn number_of(&self, message: Envelope<A::Msg>) -> u32 {
+        self.messages.number(message)
+    }
+
     /// The step with this number.
     pub fn step(&self, number: u32) -> &Step {
         &self.steps[number]

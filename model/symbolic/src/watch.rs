@@ -13,6 +13,7 @@ pub struct Progress {
     /// The states that it has found and judged. This number grows in jumps, some seconds apart.
     pub states: u128,
     /// The memory of the diagrams and their caches. Freeing nodes briefly takes up to twice as much.
+    /// A search on any network says 0.
     pub bytes: usize,
 }
 
@@ -44,6 +45,14 @@ impl<'a> Watch<'a> {
     pub(crate) fn tick(&mut self) -> bool {
         self.ticks = (self.ticks + 1) % TICKS_PER_REPORT;
         self.ticks == 0
+    }
+
+    /// Counts a small piece of work of a search without diagrams of its states.
+    pub(crate) fn is_stopped_now(&mut self) -> bool {
+        if self.tick() {
+            self.report(0);
+        }
+        self.is_stopped
     }
 
     pub(crate) fn report(&mut self, bytes: usize) {

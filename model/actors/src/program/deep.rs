@@ -14,16 +14,16 @@ pub(crate) fn left_out() -> impl Iterator<Item = Scenario> {
 
 /// One paragraph that names those scenarios.
 pub(crate) fn limits() -> String {
-    let names = |in_flight: usize| {
-        let scenarios = left_out().filter(|it| it.in_flight == in_flight);
+    let names = |has_more: bool| {
+        let scenarios = left_out().filter(|it| has_more == (it.in_flight > 1 || it.is_any_network));
         Vec::from_iter(scenarios.map(|it| format!("`{}`", it.name))).join(", ")
     };
 
     let text = format!(
         "--deep leaves out these default scenarios: {}. It also leaves out those that have 2 \
-         messages in flight by default: {}.",
-        names(1),
-        names(2)
+         or more messages in flight by default: {}.",
+        names(false),
+        names(true)
     );
     wrapped(&text, "")
 }

@@ -11,6 +11,7 @@ use crate::options::{Flag, OPTIONS};
 const USAGE: &str = "\
 Usage: quorate-actors [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
        quorate-actors explore [SCENARIO]... [BUG] [PROPERTY] [OPTION]...
+       quorate-actors --version
 
 Checks every property in the default scenarios and random walks, and stops at
 the first counterexample.
@@ -64,7 +65,7 @@ pub(crate) fn help() -> String {
         format!("Large scenarios: {}", names(&LARGE)),
         format!("Families of {EVERY_CHANGE}: {}", family_names(&small)),
         format!("Large families: {}", family_names(&large)),
-        format!("Symbolic search: {}", family_names(&Vec::from_iter(symbolic_families()))),
+        format!("Symbolic searches: {}", family_names(&Vec::from_iter(symbolic_families()))),
         format!("Bugs: {}", bugs().join(" ")),
         format!("Properties and witnesses: {}", properties().join(" ")),
     ];
@@ -85,6 +86,7 @@ pub(crate) fn unknown(word: &str) -> String {
 
     // These names are so alike that the nearest one would mostly be another change.
     if word.starts_with("change-")
+        || word.starts_with("any-network-0")
         || word.starts_with("everything-0")
         || word.starts_with("everything-lease-")
     {
@@ -95,7 +97,7 @@ pub(crate) fn unknown(word: &str) -> String {
     known.extend(properties().into_iter().map(str::to_owned));
     known.extend(ALIASES.map(|(alias, _)| alias.to_owned()));
     known.extend(OPTIONS.iter().flat_map(|flag| flag.names).map(|name| name.to_string()));
-    known.extend(["explore", "--help"].map(str::to_owned));
+    known.extend(["explore", "--help", "--version"].map(str::to_owned));
 
     // Flags of the larger checker, such as --commands, look like the names of scenarios.
     if !word.starts_with('-') {

@@ -169,7 +169,7 @@ impl Check<'_> {
         let is_large = has_wider_bound(scenario) || LARGE.iter().any(|it| it.name == scenario.name);
         let waiting = self.jobs.len() - position;
 
-        let threads = if scenario.is_sampled() || scenario.is_per_link {
+        let threads = if scenario.is_sampled() || scenario.is_symbolic() {
             1
         } else if is_large {
             self.request.threads

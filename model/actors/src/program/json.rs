@@ -1,8 +1,8 @@
 //! The results for programs. `model/actors.json` is this output, and its fields are promised.
 
-use quorate_actors::Bug;
 use quorate_actors::results::{Report, no_harm_found, steps};
 use quorate_actors::search::{Coverage, Depth, Outcome, StepCounts};
+use quorate_actors::{Bug, RELEASE};
 use serde_json::{Map, Value, json};
 
 use crate::tables::word;
@@ -21,9 +21,10 @@ pub(crate) fn json(report: &Report) -> Value {
             walks.push(fields);
         } else {
             fields["states"] = outcome.states.into();
-            if outcome.scenario.is_per_link {
+            if outcome.scenario.is_symbolic() {
                 // Many readers of JSON round a number beyond 2^53.
                 fields["states_as_text"] = outcome.states.to_string().into();
+                fields["combinations"] = outcome.combinations.into();
             }
             fields["exhausted"] = outcome.is_complete().into();
             scenarios.push(fields);
@@ -36,6 +37,7 @@ pub(crate) fn json(report: &Report) -> Value {
     failures.extend(report.interruptions());
 
     json!({
+        "release": RELEASE,
         "passed": report.has_passed(),
         "bug": bug,
         "scenarios": scenarios,

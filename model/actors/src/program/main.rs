@@ -20,7 +20,7 @@ use std::sync::Once;
 
 use quorate_actors::results::{Report, wrapped};
 use quorate_actors::search::{Outcome, slow_conditions};
-use quorate_actors::{Bug, uses_symmetry};
+use quorate_actors::{Bug, RELEASE, Scenario, uses_symmetry};
 
 use request::Request;
 
@@ -55,6 +55,11 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
         return Ok(ExitCode::SUCCESS);
     }
 
+    if words.iter().any(|word| word == "--version" || word == "-V") {
+        writeln!(stdout(), "quorate-actors {RELEASE}")?;
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let request = Request::parse(words)?;
     if let Some(file) = &request.trace {
         return files::open(file, &request);
@@ -76,7 +81,7 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
 
 /// Without this warning, such a search would seem to hang.
 fn warn_of_slow_conditions(request: &Request) {
-    let symbolic = request.scenarios().into_iter().find(|it| it.is_per_link);
+    let symbolic = request.scenarios().into_iter().find(Scenario::bounds_links);
     let slow = symbolic.map(|it| slow_conditions(&request.model(it))).unwrap_or_default();
 
     if let Some(name) = slow.first() {
@@ -147,7 +152,7 @@ fn print(report: &Report, request: &Request) -> io::Result<()> {
 /// Says how the searches have counted their states. The usual way is only worth a line under `-v`.
 fn note_on_symmetry(report: &Report, request: &Request) -> Option<&'static str> {
     let scenarios = report.outcomes.iter().map(|it| it.scenario);
-    let searched = Vec::from_iter(scenarios.filter(|it| !it.is_sampled() && !it.is_per_link));
+    let searched = Vec::from_iter(scenarios.filter(|it| !it.is_sampled() && !it.is_symbolic()));
 
     let prints_counts = request.verbose || report.run().is_none();
     if searched.is_empty() || !prints_counts {

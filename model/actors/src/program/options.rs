@@ -125,8 +125,12 @@ fn store<T>(field: &mut T, value: impl Into<T>) -> Result<(), String> {
 
 /// The text may have commas between its thousands, like the program's own numbers.
 fn number(text: &str, range: RangeInclusive<usize>) -> Result<usize, String> {
+    // "1,2" is no 12.
+    let is_grouped = |number| grouped(number) == text.replace('_', ",");
+    let is_plain = !text.contains([',', '_']);
+
     match text.replace([',', '_'], "").parse() {
-        Ok(number) if range.contains(&number) => Ok(number),
+        Ok(number) if range.contains(&number) && (is_plain || is_grouped(number)) => Ok(number),
         _ => Err(format!("a whole number from {} to {}", range.start(), grouped(*range.end()))),
     }
 }

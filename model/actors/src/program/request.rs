@@ -85,6 +85,7 @@ impl Request {
             request.deepen()?;
         }
         request.check_combination()?;
+        request.check_any_network()?;
         if request.explore {
             request.check_explore()?;
         }
@@ -122,7 +123,9 @@ impl Request {
         } else if self.bug != Bug::None {
             Some("a planted bug can keep them from ending")
         } else if !slow_conditions(&self.model(symbolic_defaults()[0])).is_empty() {
-            Some("your own or edited condition would have to see each of their billions of states")
+            Some(
+                "your own or edited condition could read their endless messages. If it reads none, add it to YOUR_OWN in search/symbolic/reads.rs",
+            )
         } else {
             None
         }
@@ -239,7 +242,7 @@ impl Request {
             return Err("--seed is for random walks, such as walk3. A search visits every state.");
         }
 
-        if self.coverage && scenarios.iter().any(|it| it.is_per_link) {
+        if self.coverage && scenarios.iter().any(Scenario::is_symbolic) {
             return Err(
                 "The symbolic search counts no steps. Leave out --coverage, or name another scenario.",
             );
@@ -248,6 +251,25 @@ impl Request {
         // Stateright keeps a whole run for each open state, so deep searches use up the memory in seconds.
         if scenarios.iter().any(|it| !it.is_sampled() && it.max_term > Term(10)) {
             return Err("A search takes at most 10 terms. For more, name a walk, such as race3.");
+        }
+        Ok(())
+    }
+
+    /// Refuses what a named scenario on any network would ignore, or could not judge.
+    fn check_any_network(&self) -> Result<(), String> {
+        for scenario in self.named.iter().filter(|it| it.is_any_network) {
+            let name = scenario.name;
+            if self.bounds.in_flight.is_some() && !scenario.has_slow_disks {
+                return Err(format!("`{name}` has no bound on messages. Leave out --in-flight."));
+            }
+
+            let slow = slow_conditions(&self.model(*scenario));
+            if let Some(condition) = slow.first().filter(|_| !self.only_opens()) {
+                return Err(format!(
+                    "{condition} is your own or edited condition, and could read the endless messages of \
+                     `{name}`. If it reads none, add it to YOUR_OWN in search/symbolic/reads.rs."
+                ));
+            }
         }
         Ok(())
     }
@@ -290,9 +312,10 @@ fn scenarios_of_family(name: &str) -> Option<Vec<Scenario>> {
 
 impl Bounds {
     fn applied_to(&self, usual: Scenario) -> Scenario {
+        let has_bound = !usual.is_any_network || usual.has_slow_disks;
         let mut scenario = Scenario {
             max_term: self.terms.map_or(usual.max_term, |terms| Term(terms as u64)),
-            in_flight: self.in_flight.unwrap_or(usual.in_flight),
+            in_flight: self.in_flight.filter(|_| has_bound).unwrap_or(usual.in_flight),
             crashes: self.crashes.unwrap_or(usual.crashes),
             is_monitored: !self.skips_monitor,
             ..usual

@@ -17,7 +17,10 @@ struct Bound {
 const SIZES: [Bound; 3] = [
     Bound { nouns: ["server", "servers"], value: |it| it.servers.ids().count() as u64 },
     Bound { nouns: ["term", "terms"], value: |it| it.max_term.0 },
-    Bound { nouns: ["message in flight", "messages in flight"], value: |it| it.in_flight as u64 },
+    Bound {
+        nouns: ["message in flight", "messages in flight"],
+        value: |it| if it.is_any_network { ANY } else { it.in_flight as u64 },
+    },
 ];
 
 const EVENTS: [Bound; 4] = [
@@ -74,6 +77,9 @@ fn range(bound: &Bound, scenarios: &[Scenario]) -> String {
 
     match largest(bound, scenarios) - least {
         0 => most(bound, scenarios),
+        _ if largest(bound, scenarios) == ANY => {
+            format!("from {least} to {}", most(bound, scenarios))
+        }
         1 => format!("{least} or {}", most(bound, scenarios)),
         _ => format!("{least} to {}", most(bound, scenarios)),
     }
@@ -107,7 +113,8 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
         number => Some(format!(" in {}", count(number as u64, "scenario"))),
     };
 
-    let links = places(|it| it.is_per_link);
+    let unbounded = places(|it| it.is_any_network);
+    let links = places(Scenario::bounds_links);
     let disks = places(|it| it.has_slow_disks);
     let snapshots = places(|it| it.has_snapshots && !it.loses_snapshots);
     let stores = places(|it| it.has_stores);
@@ -118,6 +125,9 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
     let limits = places(|it| !limits_of_behaviour(it).is_empty());
 
     let sentences = [
+        unbounded.map(|places| {
+            format!("Messages have no bound{places}, so only the servers count as a state.")
+        }),
         links.map(|places| format!("The bound on messages counts for each link{places}.")),
         disks.map(|places| format!("Disks are slow{places}.")),
         snapshots.map(|places| format!("Servers take snapshots{places}.")),

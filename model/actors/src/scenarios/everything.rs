@@ -1,15 +1,12 @@
-//! The scenarios of the symbolic search, in which each link holds a message at the same time.
-
-use std::sync::LazyLock;
+//! The scenarios in which each link holds a message at the same time.
 
 use quorate_spec::{Duration, Params, Term};
 
-use super::changes::{name_of, with_each_change};
 use super::{ANY_NUMBER, COARSE, PLAIN, group};
 use crate::Scenario;
 
 /// Messages are lost and repeated. Any server crashes and campaigns, and both leaders send entries.
-const EVERYTHING: Scenario = Scenario {
+pub(super) const EVERYTHING: Scenario = Scenario {
     witnesses: &["ChangeCompleted"],
     led: true,
     max_term: Term(2),
@@ -21,12 +18,13 @@ const EVERYTHING: Scenario = Scenario {
 };
 
 /// The clocks stop after one election timeout.
-const LEASE: Scenario = Scenario { params: COARSE, tick: Duration(2), ticks: 3, ..EVERYTHING };
+pub(super) const LEASE: Scenario =
+    Scenario { params: COARSE, tick: Duration(2), ticks: 3, ..EVERYTHING };
 
 const WITHOUT_LEASE: Params = Params { lease: None, ..COARSE };
 
 /// Three voters become five. There are two rivals, and the second leader sends no entries.
-const FIVE: Scenario = Scenario {
+pub(super) const FIVE: Scenario = Scenario {
     name: "everything-five",
     witnesses: &["RivalInLeadersTerm", "WinnersDisagree", "ElectedWhileJoint", "ChangeCompleted"],
     servers: group(&[0, 1, 2, 3, 4]),
@@ -41,7 +39,7 @@ const FIVE: Scenario = Scenario {
 const REMOVE: Scenario = Scenario { new_voters: Some(group(&[0])), ..EVERYTHING };
 
 /// Each adds one feature.
-const FURTHER: [Scenario; 9] = [
+pub(super) const FURTHER: &[Scenario] = &[
     Scenario {
         name: "everything-handover",
         witnesses: &["HandoverMeetsVote", "ChangeCompleted"],
@@ -103,32 +101,3 @@ const FURTHER: [Scenario; 9] = [
         ..LEASE
     },
 ];
-
-static FAMILIES: LazyLock<Vec<(&str, Vec<Scenario>)>> = LazyLock::new(|| {
-    let mut all = vec![family("everything", EVERYTHING), family("everything-lease", LEASE)];
-    all.extend([FIVE].into_iter().chain(FURTHER).map(|only| (only.name, vec![only])));
-    all
-});
-
-/// The scenarios of the symbolic search that the program searches by default, after
-/// [`SCENARIOS`](super::SCENARIOS).
-pub fn symbolic_defaults() -> [Scenario; 2] {
-    let names = ["everything-012-to-0", "everything-lease-012-to-01"];
-    names.map(|name| Scenario::named(name).expect("a family has this change"))
-}
-
-/// The name and the scenarios of each family of the symbolic search. Only `everything` and
-/// `everything-lease` have more than one scenario.
-pub fn symbolic_families() -> impl Iterator<Item = (&'static str, &'static [Scenario])> {
-    FAMILIES.iter().map(|(name, scenarios)| (*name, &scenarios[..]))
-}
-
-/// These bounds with each change among two or three servers.
-fn family(name: &'static str, bounds: Scenario) -> (&'static str, Vec<Scenario>) {
-    let mut scenarios = Vec::from_iter((2..=3).flat_map(|count| with_each_change(bounds, count)));
-    for scenario in &mut scenarios {
-        // A scenario's name is static. This runs only once.
-        scenario.name = format!("{name}-{}", name_of(scenario)).leak();
-    }
-    (name, scenarios)
-}

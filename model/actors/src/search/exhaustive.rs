@@ -100,6 +100,7 @@ impl Searcher<'_> {
             // Stateright gives the first state the depth 1.
             depth: Depth { complete: 0, longest: checker.max_depth().saturating_sub(1) },
             coverage: watched.coverage(),
+            ..Findings::default()
         };
         Ok((findings, long_run))
     }

@@ -24,7 +24,7 @@ impl Searcher<'_> {
             let second = self.walk(&unmonitored, Stage::Harm);
             let is_complete = second.is_complete() && model.cfg.steps <= most;
             (second, is_complete)
-        } else if model.cfg.is_per_link {
+        } else if model.cfg.is_symbolic() {
             let second = self.symbolic(&unmonitored, Stage::Harm);
             let is_complete = second.is_complete();
             (second, is_complete)

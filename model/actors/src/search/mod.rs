@@ -1,6 +1,6 @@
 //! Searches one scenario, and gives each property a verdict.
 //!
-//! `exhaustive.rs` lets Stateright search the model of `watched.rs`, and `symbolic/` calls the symbolic search. Only these two can say
+//! `exhaustive.rs` lets Stateright search the model of `watched.rs`, and `symbolic/` calls the symbolic searches. Only these can say
 //! that a property holds. `outcome.rs` decides the verdicts, and `refusals.rs` checks the question first.
 //! The other files look for runs, shorten them, count their steps, and watch the memory.
 
@@ -138,7 +138,8 @@ impl Search<'_> {
     /// - If the model lacks a name of your own that the search wants or the scenario lists. A wanted
     ///   built-in name that the model lacks is [`Verdict::Unchecked`].
     /// - If the first state is outside the bounds.
-    /// - If a scenario with `is_per_link` has a boundary of your own, is a walk, or must count its steps.
+    /// - If a symbolic scenario has a boundary of your own, is a walk, or must count its steps.
+    /// - If a scenario on any network has a condition of your own that could read messages.
     /// - If the model's servers, network or crashes differ from its scenario.
     /// - If the scenario has a lease but no clocks.
     pub fn run(&self, model: &RaftModel) -> Outcome {
@@ -164,7 +165,7 @@ impl Searcher<'_> {
             return self.judge(Findings::default(), model);
         }
 
-        let outcome = if model.cfg.is_per_link {
+        let outcome = if model.cfg.is_symbolic() {
             self.symbolic(model, Stage::First)
         } else if model.cfg.is_sampled() {
             self.walk(model, Stage::First)

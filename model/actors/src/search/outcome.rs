@@ -18,8 +18,13 @@ const FROM_ANOTHER_CRATE: &str =
 pub struct Outcome {
     /// What was searched.
     pub scenario: Scenario,
-    /// The number of different states, or of the steps of all walks.
+    /// The number of different states, or of the steps of all walks. On any network, a state is a
+    /// combination of servers, whatever messages they have sent.
     pub states: usize,
+    /// After a complete symbolic search: how many of the states differ in their servers.
+    pub combinations: Option<usize>,
+    /// How often a search on any network began again, because a guess about old messages was wrong.
+    pub repeats: usize,
     /// The number of walks.
     pub walks: usize,
     /// The highest term that the walks have reached.
@@ -159,6 +164,8 @@ pub(super) struct Findings {
     /// The broken properties, and the witnesses that were seen.
     pub(super) decided: BTreeSet<&'static str>,
     pub(super) states: usize,
+    pub(super) combinations: Option<usize>,
+    pub(super) repeats: usize,
     pub(super) run: Option<Run>,
     /// Whether these are all states of the scenario, or all steps of its walks.
     pub(super) is_complete: bool,
@@ -212,6 +219,8 @@ impl Findings {
         Outcome {
             scenario: model.cfg.scenario,
             states: self.states,
+            combinations: self.combinations,
+            repeats: self.repeats,
             walks: 0,
             highest_term: Term(0),
             verdicts,

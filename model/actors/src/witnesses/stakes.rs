@@ -8,10 +8,12 @@ use crate::properties::{
 };
 use crate::{Group, RaftModel, Server, State, servers_of};
 
-/// A server is a candidate for a term that another has led.
+/// A server is a candidate for a term that another has led, and its log is new enough for a quorum. So
+/// only the votes keep it from winning.
 pub(crate) fn rival_in_leaders_term(_: &RaftModel, state: &State) -> bool {
-    rivals(state)
-        .any(|(leader, rival)| is_candidate(rival) && leader.past.led.contains(&term(rival)))
+    rivals(state).any(|(leader, rival)| {
+        is_candidate(rival) && leader.past.led.contains(&term(rival)) && could_win(state, rival)
+    })
 }
 
 /// Two servers could each win an election, and their newest voters have majorities that share no

@@ -8,7 +8,7 @@ use quorate_test_seed::with_chosen_seeds;
 use stateright::Expectation::{Always, Sometimes};
 use stateright::{Checker, Model, Path};
 
-use super::planted::IS_PLANTED;
+use super::planted::{Bug, PLANTED};
 use super::random::{RandomActor, RandomModel, State, draw, model};
 use crate::plain::in_flight;
 use crate::{Action, Guide, Outcome, Plain, Question, Reads, Search, next_state};
@@ -97,7 +97,7 @@ fn prop_the_search_has_exactly_the_states_of_staterights_search() {
 
 #[test]
 fn a_bug_in_the_diagrams_fails_the_comparison() {
-    IS_PLANTED.set(true);
+    PLANTED.set(Some(Bug::ShortNode));
     assert!((0..100).any(|seed| plain_states(seed).is_some_and(|it| !agrees(seed, &it))));
 }
 

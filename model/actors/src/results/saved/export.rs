@@ -11,7 +11,7 @@ use crate::actor::node_id;
 use crate::results::labels::{lasting, lease, members, promise};
 use crate::results::steps;
 use crate::search::Run;
-use crate::{Bug, RaftModel, Scenario, Server, State, model_for, servers_of};
+use crate::{Bug, RELEASE, RaftModel, Scenario, Server, State, model_for, servers_of};
 
 /// The document of a run that the program has found in this scenario, with this bug.
 pub fn export(scenario: &Scenario, bug: Bug, run: &Run) -> Value {
@@ -29,7 +29,7 @@ pub fn export(scenario: &Scenario, bug: Bug, run: &Run) -> Value {
     let path =
         Value::from_iter(visits.map(|(step, state)| json!({ "step": step, "state": state })));
 
-    json!({ MARK: VERSION, "served": served(scenario, bug, run), "path": path })
+    json!({ MARK: VERSION, "release": RELEASE, "served": served(scenario, bug, run), "path": path })
 }
 
 fn served(scenario: &Scenario, bug: Bug, run: &Run) -> Value {

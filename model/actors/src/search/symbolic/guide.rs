@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use quorate_spec::role::Pace;
 use quorate_spec::{Index, Instant, Log, NodeId, ReadView, RoleName, Term};
-use quorate_symbolic::Guide;
+use quorate_symbolic::{Guide, Merge};
+use stateright::actor::Envelope;
 
+use super::merges;
 use crate::past::Past;
 use crate::quorums::Quorums;
-use crate::{Group, RaftActor, Scenario, Server, Shared};
+use crate::{Group, Msg, RaftActor, Scenario, Server, Shared};
 
 pub(super) struct RaftGuide<'a>(pub(super) &'a Scenario);
 
@@ -100,27 +102,56 @@ impl Guide<RaftActor> for RaftGuide<'_> {
         order
     }
 
-    /// The order in which a server makes progress. An earlier part outweighs all later ones.
     fn rank(&self, server: &Shared) -> u128 {
-        let node = &server.node;
-        let past = &server.past;
-        let peers = || node.leadership().into_iter().flat_map(|it| it.peers.values());
-        let replicating = peers().filter(|it| matches!(it.pace, Pace::Replicate(_))).count() as u64;
-        let has_stepped_down = past.led.contains(&node.current_term()) && !node.is_leader();
-
-        let parts = [
-            node.current_term().0,
-            server.now.0,
-            past.crashes.into(),
-            past.led.iter().count() as u64,
-            has_stepped_down.into(),
-            node.log().last().term.0,
-            node.log().last().index.0,
-            past.committed.iter().count() as u64,
-            2 * peers().map(|it| it.match_index.0).sum::<u64>() + replicating,
-            peers().map(|it| it.next_index.0).sum(),
-            node.campaign().map_or(0, |it| 1 + it.granted.len() as u64),
-        ];
-        parts.into_iter().fold(0, |rank, part| rank << 8 | u128::from(part.min(255)))
+        if self.0.is_any_network { rank_of_class(server) } else { rank_in_diagram(server) }
     }
+
+    fn milestones(&self, server: &Shared) -> u64 {
+        merges::milestones(self.0, server)
+    }
+
+    fn merges(&self, message: &Envelope<Msg>) -> Vec<Merge<Msg>> {
+        merges::merges(self.0, message)
+    }
+}
+
+/// Only the progress that no crash undoes, because one class has the states before and after a crash.
+fn rank_of_class(server: &Server) -> u128 {
+    let node = &server.node;
+    let stage = match node.role().name() {
+        RoleName::Candidate => 0,
+        RoleName::Leader => 1,
+        RoleName::Follower | RoleName::PreCandidate => 2,
+    };
+
+    let last = node.log().last();
+    packed(&[server.now.0, node.current_term().0, stage, last.term.0, last.index.0])
+}
+
+/// The order in which a server makes progress.
+fn rank_in_diagram(server: &Server) -> u128 {
+    let node = &server.node;
+    let past = &server.past;
+    let peers = || node.leadership().into_iter().flat_map(|it| it.peers.values());
+    let replicating = peers().filter(|it| matches!(it.pace, Pace::Replicate(_))).count() as u64;
+    let has_stepped_down = past.led.contains(&node.current_term()) && !node.is_leader();
+
+    packed(&[
+        node.current_term().0,
+        server.now.0,
+        past.crashes.into(),
+        past.led.iter().count() as u64,
+        has_stepped_down.into(),
+        node.log().last().term.0,
+        node.log().last().index.0,
+        past.committed.iter().count() as u64,
+        2 * peers().map(|it| it.match_index.0).sum::<u64>() + replicating,
+        peers().map(|it| it.next_index.0).sum(),
+        node.campaign().map_or(0, |it| 1 + it.granted.len() as u64),
+    ])
+}
+
+/// An earlier part outweighs all later ones.
+fn packed(parts: &[u64]) -> u128 {
+    parts.iter().fold(0, |rank, part| rank << 8 | u128::from(*part.min(&255)))
 }

@@ -1,11 +1,12 @@
-//! Runs the search of `quorate-symbolic`, for the scenarios in which each link holds messages.
+//! Runs the searches of `quorate-symbolic`: on any network, or with messages on each link.
 
 mod guide;
+mod merges;
 mod reads;
 
 use std::ops::ControlFlow;
 
-use quorate_symbolic::{Progress, Question, Reads};
+use quorate_symbolic::{AnyNetwork, Progress, Question, Reads};
 use stateright::Property;
 
 use super::outcome::{Findings, Outcome, Run, Verdict};
@@ -17,6 +18,9 @@ pub use guide::Outline;
 use guide::RaftGuide;
 use reads::reads;
 pub use reads::{OUTLINE_AND_LINK_READERS, OUTLINE_READERS, slow_conditions};
+
+/// After a goal, so many states are searched breadth first, for a shortest run.
+const NEAR_STATES: usize = 30_000;
 
 impl Searcher<'_> {
     /// Visits every state, unless a goal or an interruption ends the search.
@@ -34,14 +38,14 @@ impl Searcher<'_> {
             }
         }
 
-        let mut outcome = self.judge(self.saturate(model, &questions, stage), model);
+        let mut outcome = self.judge(self.find(model, &questions, stage), model);
         for (_, verdict) in outcome.verdicts.iter_mut().filter(|it| skipped.contains(&it.0)) {
             *verdict = Verdict::Unchecked;
         }
         outcome
     }
 
-    fn saturate(&self, model: &RaftModel, questions: &[Question], stage: Stage) -> Findings {
+    fn find(&self, model: &RaftModel, questions: &[Question], stage: Stage) -> Findings {
         let progress = |progress: Progress| {
             let stage = match progress.stage {
                 quorate_symbolic::Stage::Search => stage,
@@ -51,15 +55,20 @@ impl Searcher<'_> {
             if is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
 
-        let room = model.cfg.in_flight;
-        let search = quorate_symbolic::Search { room, questions, progress: &progress };
-        let found = search.run(model, &RaftGuide(&model.cfg));
+        let (guide, room) = (RaftGuide(&model.cfg), model.cfg.in_flight);
+        let found = if model.cfg.is_any_network {
+            AnyNetwork { questions, progress: &progress }.run(model, &guide)
+        } else {
+            quorate_symbolic::Search { room, questions, progress: &progress }.run(model, &guide)
+        };
         let found = found.unwrap_or_else(|error| panic!("{error}"));
 
         let states = countable(found.states);
         Findings {
             decided: found.decided.iter().map(|it| model.properties[*it].name).collect(),
             states,
+            combinations: found.is_complete.then(|| countable(found.combinations)),
+            repeats: found.repeats,
             run: found.run.and_then(|(goal, actions)| self.shortened(model, goal, actions, states)),
             is_complete: found.is_complete,
             ..Findings::default()
@@ -74,6 +83,11 @@ impl Searcher<'_> {
         actions: Vec<Action>,
         states: usize,
     ) -> Option<Run> {
+        let near = self.breadth_first(model, NEAR_STATES, Stage::Shorten);
+        if near.run.is_some() {
+            return near.run;
+        }
+
         let is_stopped = || self.is_stopped(Stage::Shorten, states);
         let goal = &model.properties[goal];
         let actions = shorten(model, actions, &|it| is_stopped() || decides(goal, model, it));
@@ -90,9 +104,10 @@ fn matters(model: &RaftModel, property: &Property<RaftModel>) -> bool {
 
     let is_needed = match reads(property) {
         Reads::Outlines | Reads::Servers => is_stake,
-        // These stakes are about snapshots and slow disks.
+        // These stakes are about snapshots and slow disks. On any network, a rival is always at hand.
         Reads::OutlinesAndOneLink | Reads::OneLink => {
-            is_stake && (model.cfg.has_snapshots || model.cfg.has_slow_disks)
+            let has_cause = model.cfg.has_snapshots || model.cfg.has_slow_disks;
+            is_stake && has_cause && !model.cfg.is_any_network
         }
         Reads::Everything => true,
     };
@@ -108,8 +123,14 @@ fn assert_can_search(model: &RaftModel, search: &Search) {
     );
     assert!(
         !model.cfg.is_sampled(),
-        "The walks of `{name}` cannot bound each link. Set `steps` to 0, or `is_per_link` to false."
+        "The walks of `{name}` cannot bound each link, or keep each message. Set `steps` to 0."
     );
+    if let Some(slow) = slow_conditions(model).first().filter(|_| model.cfg.is_any_network) {
+        panic!(
+            "{slow} could read all messages, and `{name}` has no bound on those. If the condition reads \
+             only servers, add it with `property_of_servers`. Otherwise choose another scenario."
+        );
+    }
     assert!(
         !search.counts_steps,
         "The symbolic search of `{name}` counts no steps. Set `counts_steps` to false."

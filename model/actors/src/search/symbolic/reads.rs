@@ -6,6 +6,7 @@ use quorate_symbolic::Reads;
 use stateright::Property;
 
 use crate::names::is_same;
+use crate::own_conditions::is_about_servers;
 use crate::vetted::is_vetted;
 use crate::{RaftModel, properties_and_witnesses};
 
@@ -78,7 +79,7 @@ const ONE_LINK: &[&str] = &["RepeatedVote", "HandoverMeetsVote", "SnapshotMeetsV
 const YOUR_OWN: &[&str] = &[];
 
 /// The conditions of this model that the symbolic search must show every state. They make a search of
-/// more than some billion states take too long.
+/// more than some billion states take too long, and a search on any network refuses them.
 pub fn slow_conditions(model: &RaftModel) -> Vec<&'static str> {
     let slow = model.properties.iter().filter(|it| reads(it) == Reads::Everything);
     slow.map(|it| it.name).collect()
@@ -88,7 +89,9 @@ pub(super) fn reads(property: &Property<RaftModel>) -> Reads {
     // An edited condition keeps its name, but may read more.
     let is_in = |list: &[&str]| list.contains(&property.name) && is_vetted(property.name);
 
-    if !is_of_this_crate(property) {
+    if is_about_servers(property) {
+        Reads::Servers
+    } else if !is_of_this_crate(property) {
         Reads::Everything
     } else if is_in(OUTLINE_READERS) {
         Reads::Outlines

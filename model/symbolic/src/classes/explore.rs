@@ -1,0 +1,131 @@
+//! Takes up one class after the other, and drops each class that another one covers.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::cover::{CoverIndex, Feature};
+use super::settle::{Class, Draft, Settler};
+use crate::interner::narrow;
+use crate::{Error, Start};
+
+/// The branch that has made a class.
+#[derive(Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) parent: u32,
+    pub(super) server: usize,
+    pub(super) branch: usize,
+}
+
+pub(super) struct Explorer<'a> {
+    pub(super) settler: Settler<'a>,
+    /// Only the first class has no origin.
+    pub(super) classes: Vec<(Class, Option<Origin>)>,
+    index: CoverIndex,
+    /// Classes of a low rank come first, and among them the large ones. Those are the likeliest to
+    /// make a class that covers others, before the search has spent time on them.
+    waiting: BinaryHeap<(Reverse<u128>, u64, u32)>,
+}
+
+impl<'a> Explorer<'a> {
+    pub(super) fn new(mut settler: Settler<'a>, start: &Start) -> Result<Self, Error> {
+        let draft = settler.first(&start.locals, &start.messages)?;
+        let first = settler.settle(draft, None, &mut |_, _| {})?;
+
+        let mut explorer = Explorer {
+            settler,
+            classes: Vec::new(),
+            index: CoverIndex::default(),
+            waiting: BinaryHeap::new(),
+        };
+        explorer.add(first, None);
+        Ok(explorer)
+    }
+
+    pub(super) fn class(&self, number: u32) -> &Class {
+        &self.classes[number as usize].0
+    }
+
+    /// The next class that no other covers. `None` at the end of the search.
+    pub(super) fn next(&mut self) -> Option<u32> {
+        while let Some((.., number)) = self.waiting.pop() {
+            // No older class covers it, or it would not exist. So no two classes drop each other.
+            if !self.is_covered(&self.settler.draft(self.class(number)), number + 1) {
+                return Some(number);
+            }
+        }
+        None
+    }
+
+    /// Adds the classes after each branch of this one.
+    pub(super) fn expand(&mut self, parent: u32) -> Result<(), Error> {
+        let class = self.class(parent).clone();
+
+        for (server, options) in class.servers.iter().enumerate() {
+            for branch in 0..options.branches.len() {
+                if self.settler.moves.watch.is_stopped_now() {
+                    return Ok(());
+                }
+                let Some(draft) = self.settler.after(&class, server, branch) else { continue };
+
+                if !self.is_covered(&draft, 0) {
+                    let child = self.settler.settle(draft, Some(&class), &mut |_, _| {})?;
+                    self.add(child, Some(Origin { parent, server, branch }));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether some class from the number `oldest` on has all states of the draft, and all its messages.
+    fn is_covered(&self, draft: &Draft, oldest: u32) -> bool {
+        let Settler { lists, moves, .. } = &self.settler;
+        let network = &draft.network[..];
+
+        #[cfg(test)]
+        let network = match network {
+            [older @ .., _] if crate::tests::planted::Bug::OverlookedMessage.is_planted() => older,
+            all => all,
+        };
+
+        // The roots are a sample of the states, which rules out nearly all classes.
+        let mut features = Vec::with_capacity(2 * draft.roots.len() + network.len());
+        for list in draft.roots.iter().map(|it| &lists[*it]) {
+            features.extend(list.iter().take(2).map(|it| Feature::local(*it)));
+        }
+        features.extend(network.iter().rev().map(|it| Feature::message(*it)));
+
+        self.index.any(&features, oldest, |other| {
+            let other = self.class(other);
+            let mut pairs = draft.states.iter().zip(&other.servers);
+            let has_states = pairs
+                .all(|(own, it)| *own == it.states || is_subset(&lists[*own], &lists[it.states]));
+
+            // The draft's servers may be further on, so that more messages are alike for them.
+            let merged = || moves.messages.all_merged(&other.network, &draft.milestones);
+            has_states && (is_subset(network, &other.network) || is_subset(network, &merged()))
+        })
+    }
+
+    fn add(&mut self, class: Class, origin: Option<Origin>) {
+        let number = narrow(self.classes.len());
+        let Settler { lists, moves, .. } = &self.settler;
+
+        let locals = class.servers.iter().flat_map(|it| &lists[it.states]);
+        self.index.add(number, locals.map(|it| Feature::local(*it)));
+
+        let forms = class.network.iter().flat_map(|it| &moves.messages[*it].forms);
+        self.index.add(number, forms.map(|it| Feature::message(*it)));
+
+        let ranks = class.servers.iter().map(|it| self.settler.common(it.states).rank);
+        let sizes = class.servers.iter().map(|it| lists[it.states].len() as u64);
+        let rank = ranks.fold(0, u128::saturating_add);
+        self.waiting.push((Reverse(rank), sizes.fold(1, u64::saturating_mul), number));
+        self.classes.push((class, origin));
+    }
+}
+
+/// Both lists are sorted.
+fn is_subset(part: &[u32], whole: &[u32]) -> bool {
+    let mut rest = whole.iter();
+    part.len() <= whole.len() && part.iter().all(|it| rest.find(|other| *other >= it) == Some(it))
+}
