@@ -110,6 +110,7 @@ fn the_exports_of_each_release_open_with_all_their_steps() {
         ("5ab64496/export", "ElectionSafety"),
         ("0eefb864/export", "ElectionSafety"),
         ("548223e5/export", "ElectionSafety"),
+        ("d85b32f3/export", "ElectionSafety"),
     ] {
         let export: Value = read(&format!("{run}.json")).parse().unwrap();
         let steps = export["path"].as_array().unwrap().len() - 1;
