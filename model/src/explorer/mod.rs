@@ -8,13 +8,12 @@
 //!                 │
 //!       Stateright's serve()           /.states/0/3/2…: action indices, as in links
 //!                 │
-//!           front, routes              a new connection for each request; which page gets it
+//!       quorate-relay, routes          a new connection for each request; which page gets it
 //!                 │
 //!        model/ui, embedded            only displays; every verdict comes from the server
 //! ```
 
 mod actors;
-mod address;
 mod decisions;
 mod diagram;
 mod elections;
@@ -22,7 +21,6 @@ mod explanation;
 mod explored;
 mod export;
 mod fields;
-mod front;
 mod guards;
 mod import;
 mod itf;
@@ -64,8 +62,6 @@ use quorate_testbed::server::narrate::joined;
 use stateright::Model;
 
 pub use actors::ActorWalk;
-pub use address::{ListenError, choose, url};
-pub(crate) use address::{OTHER_HOST, is_local_host};
 pub use decisions::Decisions;
 
 pub use explanation::Explanation;
@@ -80,6 +76,7 @@ pub use one_server::OneServerWalk;
 pub use path::PathState;
 pub(crate) use path::json;
 pub use process::exit_at_signal;
+pub use quorate_relay::{ListenError, choose, url};
 pub use quorate_spec::property::entry::guard_sentence as meaning;
 pub use recorded::{ReplayError, replay, tell};
 pub use replays::{DatedRoute, recorded_walk};
@@ -152,13 +149,13 @@ pub fn serve_all<W: Walk>(
     home: Page,
     remote: bool,
 ) -> Result<(), ServeError> {
-    let front = address::listen(at)?;
+    let front = quorate_relay::listen(at)?;
     let inner = choose("127.0.0.1:0", false)?;
-    process::avoid_ui_folder()?;
+    quorate_relay::avoid_ui_folder()?;
 
     let model = Explored::of_all(walks);
     let routes = routes::Routes::new(model.walks(), inner, home);
-    thread::spawn(move || front::relay(&front, &routes, remote));
+    thread::spawn(move || quorate_relay::relay(&front, &routes, remote));
     model.checker().serve(inner);
     Ok(())
 }

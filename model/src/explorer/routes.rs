@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
+use quorate_relay::{Route, Router};
 use quorate_testbed::server::narrate::joined;
 
 use super::stock_page::{StockPage, stock_page};
@@ -22,19 +23,6 @@ pub enum Page {
     Stateright,
 }
 
-/// The answer to a request.
-pub(super) enum Route<'a> {
-    /// The type and the content of a file.
-    File(&'static str, &'static str),
-    Json(String),
-    Redirect(String),
-    NotFound,
-    /// The reply of this server for this path.
-    Relay(SocketAddr, &'a str),
-    /// A file of this server, with its type and a change.
-    Edit(SocketAddr, &'a str, &'static str, Box<dyn Fn(&str) -> String + 'a>),
-}
-
 pub(super) struct Routes<W> {
     walks: Vec<Arc<W>>,
     /// The server behind Quorate's page.
@@ -44,6 +32,12 @@ pub(super) struct Routes<W> {
     home: Page,
     /// Differs after each start of the program. An open page then knows that its states are outdated.
     instance: String,
+}
+
+impl<W: Walk> Router for Routes<W> {
+    fn route<'a>(&'a self, target: &'a str) -> Route<'a> {
+        self.of(target)
+    }
 }
 
 impl<W: Walk> Routes<W> {

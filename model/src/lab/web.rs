@@ -6,11 +6,11 @@ use std::sync::LazyLock;
 use std::thread;
 
 use quorate_lab::scenes;
+use quorate_relay::{OTHER_HOST, is_local_host};
 use tiny_http::{Method, Request, Server, StatusCode};
 
 use super::files::{JSON, PageFile, counterexample, files};
 use super::live::check_again;
-use crate::explorer::{OTHER_HOST, is_local_host};
 
 /// Allow only scripts and styles of this origin.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
