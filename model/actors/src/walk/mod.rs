@@ -10,6 +10,7 @@ mod starts;
 use std::rc::Rc;
 
 use quorate_spec::{NodeId, RoleName};
+use quorate_testbed::draws::Draws;
 use stateright::Model;
 use stateright::actor::ActorModelAction::{Deliver, Drop, Timeout};
 use stateright::actor::{Envelope, LossyNetwork};
@@ -82,7 +83,7 @@ pub(crate) fn sample(
     let mut walker = Walker {
         model,
         stops_at,
-        dice: Dice(seed),
+        dice: Dice(Draws(seed)),
         haste: 0,
         stalled: None,
         here: first.clone(),
