@@ -488,7 +488,7 @@ fn a_refusal_shows_its_hint_and_a_snapshot_its_last_entry() {
     assert_says(&run.take("n0 takes a snapshot"), &["compacts its log up to 1@t1"]);
 
     run.take("n0 sends to n2");
-    run.take("lost on its way to n2: InstallSnapshot t1 up to 1@t1");
+    run.take("lost on its way from n0 to n2: InstallSnapshot t1 up to 1@t1");
     run.exchange("n0", "n2");
     run.step_with("AppendConflict t1 at 1 (hint 0@t0)");
 

@@ -1,5 +1,6 @@
 //! What both programs serve in Stateright's Explorer, and the phantom leader's printed run.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -18,8 +19,8 @@ struct Explorer {
     program: Child,
     said: String,
     address: String,
-    /// The link's path: the number of each action.
-    path: String,
+    /// The link's part from its `#` on.
+    link: String,
 }
 
 impl Explorer {
@@ -41,35 +42,71 @@ impl Explorer {
         let lines = lines.map_while(Result::ok).take_while(|line| !line.starts_with("Press"));
         let said = Vec::from_iter(lines).join(" ");
 
-        let link = said.split_once("http://").and_then(|(_, link)| link.split_once("/#/steps/"));
-        let (address, path) = link.unwrap_or_default();
-        Explorer { program, address: address.into(), path: path.into(), said }
+        let link = said.split_once("http://").and_then(|(_, link)| link.split_once('/'));
+        let (address, link) = link.unwrap_or_default();
+        Explorer { program, address: address.into(), link: link.into(), said }
     }
 
     fn get(&self, url: &str) -> String {
+        self.get_from(&self.address, url)
+    }
+
+    fn get_from(&self, host: &str, url: &str) -> String {
         let mut stream = TcpStream::connect(&self.address).expect(&self.said);
-        write!(stream, "GET {url} HTTP/1.0\r\n\r\n").expect("the server reads");
+        write!(stream, "GET {url} HTTP/1.0\r\nHost: {host}\r\n\r\n").expect("the server reads");
 
         let mut answer = String::new();
         stream.read_to_string(&mut answer).expect("the server answers");
         answer.split_once("\r\n\r\n").expect("a body").1.into()
     }
 
-    /// The actions that the page offers at the end of this path.
-    fn offers(&self, path: &str) -> Vec<Value> {
-        serde_json::from_str(&self.get(&format!("/.states/{path}"))).expect("JSON")
+    /// What the page gets for this address.
+    fn view(&self, link: &str) -> Value {
+        self.get(&format!("/.view/900?{}", &link[1..])).parse().expect("JSON")
     }
 
-    /// The diagram and the text of the state at the end of this path.
-    fn shown(&self, path: &str) -> String {
-        let (before, last) = path.rsplit_once('/').unwrap_or(("", path));
-        let state = &self.offers(before)[last.parse::<usize>().expect("a number")];
-        format!(
-            "{}\n{}",
-            state["svg"].as_str().expect("HTML"),
-            state["state"].as_str().expect("a text")
-        )
+    /// The sentence and the address of each action that the page offers there.
+    fn offers(&self, link: &str) -> Vec<(String, String)> {
+        let view = self.view(link);
+        let states = self.get(&format!("/.states/{}", text(&view["path"])));
+        let states: Vec<Value> = serde_json::from_str(&states).expect("JSON");
+        let addresses = view["next"].as_array().expect("a list");
+
+        assert_eq!(states.len(), addresses.len());
+        states.iter().zip(addresses).map(|(it, link)| (text(&it["action"]), text(link))).collect()
     }
+
+    /// The address after these actions, from the program's link on.
+    fn after(&self, actions: &[&str]) -> String {
+        actions.iter().fold(self.link.clone(), |link, action| {
+            let mut offers = self.offers(&link).into_iter();
+            offers.find(|(sentence, _)| sentence.starts_with(action)).expect(action).1
+        })
+    }
+
+    /// The address of this step of the program's link.
+    fn step(&self, number: usize) -> String {
+        text(&self.view(&self.link)["rows"][number]["address"])
+    }
+
+    /// The diagram and the text of the state at this address.
+    fn shown(&self, link: &str) -> String {
+        let view = self.view(link);
+        assert!(view["refusal"].is_null(), "{view}");
+        format!("{}\n{}", text(&view["picture"]), text(&view["text"]))
+    }
+
+    /// The address that searches for this property or witness.
+    fn goal(&self, name: &str) -> String {
+        let about: Value = self.get("/.page").parse().expect("JSON");
+        let mut goals = about["goals"].as_array().expect("a list").iter();
+        text(&goals.find(|it| it["name"] == name).expect(name)["address"])
+    }
+}
+
+#[track_caller]
+fn text(value: &Value) -> String {
+    value.as_str().expect("a text").to_owned()
 }
 
 impl Drop for Explorer {
@@ -88,24 +125,21 @@ fn assert_says(text: &str, parts: &[&str]) {
 #[test]
 fn the_link_to_a_long_run_loads_little_and_every_action_stays_within_reach() {
     let explorer = Explorer::open(ACTORS, "race5 NoJointConsensus StateMachineSafety");
-    let path = &explorer.path;
-    assert_says(&explorer.shown(path), &["StateMachineSafety is broken"]);
+    assert_says(&explorer.shown(&explorer.link), &["StateMachineSafety is broken"]);
 
-    // The page asks for the actions of each state on the way.
-    let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]);
-    let bytes: usize =
-        ends.map(|end| explorer.get(&format!("/.states/{}", &path[..end])).len()).sum();
-    assert!(bytes < 20_000_000, "{bytes} bytes");
+    let view = explorer.view(&explorer.link);
+    let states = explorer.get(&format!("/.states/{}", text(&view["path"])));
+    let bytes = view.to_string().len() + states.len();
+    assert!(bytes < 2_000_000, "{bytes} bytes");
 
-    assert_eq!(explorer.offers("0")[1]["action"], "show all possible actions");
-    let all = explorer.offers("0/1");
-    assert!(all.iter().any(|offer| offer["action"] == "n4 campaigns"), "{} actions", all.len());
+    let all = explorer.offers(&explorer.step(0));
+    assert!(all.iter().any(|(action, _)| action == "n4 campaigns"), "{} actions", all.len());
 }
 
 #[test]
 fn the_first_page_shows_the_servers_and_claims_no_search() {
     let explorer = Explorer::open(ACTORS, "elect");
-    let page = explorer.shown("0");
+    let page = explorer.shown(&explorer.link);
     assert_says(&page, &["n0 Follower t0", "checks only the states that you visit"]);
 
     for claim in ["sound", "production", "timers_set", "run to completion"] {
@@ -117,32 +151,25 @@ fn the_first_page_shows_the_servers_and_claims_no_search() {
 fn each_page_names_its_scenario_and_its_bounds() {
     let explorer = Explorer::open(ACTORS, "lease --crashes 2");
 
-    for path in ["0", "0/0", "0/0/0"] {
-        let page = Vec::from_iter(explorer.shown(path).split_whitespace()).join(" ");
+    for actions in [&[][..], &["n0's clock"], &["n0's clock", "n1 crashes"]] {
+        let page =
+            Vec::from_iter(explorer.shown(&explorer.after(actions)).split_whitespace()).join(" ");
         assert_says(&page, &["the bounds of the scenario lease: ", "At most 2 crashes."]);
     }
 }
 
 #[test]
 fn a_page_without_clocks_does_not_call_non_disruption_true() {
-    let without_clocks = Explorer::open(ACTORS, "elect").shown("0/0");
+    let second_state = |scenario| {
+        let explorer = Explorer::open(ACTORS, scenario);
+        explorer.shown(&explorer.offers(&explorer.link)[0].1)
+    };
+
+    let without_clocks = second_state("elect");
     assert_says(&without_clocks, &["NonDisruption: not checked without clocks", "Refines: true"]);
 
-    let with_clocks = Explorer::open(ACTORS, "lease").shown("0/0");
+    let with_clocks = second_state("lease");
     assert_says(&with_clocks, &["NonDisruption: true here"]);
-}
-
-#[test]
-fn the_page_hides_the_search_button_and_the_lists_that_say_safety_holds_off_the_run() {
-    let explorer = Explorer::open(ACTORS, "elect VotesTwice ElectionSafety");
-    assert_says(&explorer.get("/app.css"), &["nav button", "nav h3 + ul + h3 + ul"]);
-    assert!(!explorer.get("/app.js").contains("window.onhashchange();"));
-
-    // The style fits only this layout of Stateright's page.
-    let layout = explorer.get("/");
-    assert_eq!(layout.matches("<button").count(), 1);
-    assert_eq!(layout.matches("<h3>").count(), 2);
-    assert_says(&layout, &["<h3>Current state</h3>\n            <ul"]);
 }
 
 #[test]
@@ -158,19 +185,145 @@ fn every_built_in_witness_has_words_for_its_run() {
 }
 
 #[test]
-fn the_link_of_a_witness_in_a_walk_loads_only_its_own_steps() {
+fn a_witness_of_a_walk_has_a_link() {
     let explorer = Explorer::open(ACTORS, "race5");
-    let about: Value = explorer.get("/.page").parse().expect("JSON");
-    let mut goals = about["goals"].as_array().expect("a list").iter();
-    let number = goals.position(|it| it["name"] == "LeaderChanged").expect("a witness");
-
-    let found: Value = explorer.get(&format!("/.run/{number}")).parse().expect("JSON");
-    let path = found["path"].as_str().expect("a run");
     assert_says(
-        &explorer.shown(path),
+        &explorer.shown(&explorer.goal("LeaderChanged")),
         &["This state shows LeaderChanged.", "two servers have led"],
     );
-    assert_eq!(explorer.offers(&path[..path.rfind('/').expect("steps")]).len(), 2);
+}
+
+#[test]
+fn the_addresses_of_release_17_open_their_runs_with_a_warning() {
+    let samples = include_str!("fixtures/d85b32f3/addresses.json");
+    let samples: Vec<Value> = serde_json::from_str(samples).expect("JSON");
+    let command = |it: &Value| (text(&it["program"]), text(&it["arguments"]));
+
+    for samples in samples.chunk_by(|one, other| command(one) == command(other)) {
+        let (program, arguments) = command(&samples[0]);
+        let program = if program == "phantom-leader" { PHANTOM } else { ACTORS };
+        let explorer = Explorer::open(program, &arguments);
+
+        for sample in samples {
+            let view = explorer.view(&text(&sample["address"]));
+            let rows = view["rows"].as_array().unwrap_or_else(|| panic!("{sample}: {view}"));
+
+            // Release 17 did not say where a read comes from.
+            let steps = Value::from_iter(rows[1..].iter().map(|row| {
+                let sentence = text(&row["sentence"]);
+                match sentence.rsplit_once(" at ") {
+                    Some((old, _)) if old.contains("receives read") => old.to_owned(),
+                    _ => sentence,
+                }
+            }));
+
+            assert_eq!((&steps, &view["selected"]), (&sample["steps"], &sample["selected"]));
+            assert_says(&text(&view["picture"]), &Vec::from_iter(sample["verdict"].as_str()));
+            assert_says(&text(&view["warning"]), &["may be cut, or belong to another scenario"]);
+        }
+    }
+}
+
+#[test]
+fn every_cut_and_every_other_step_of_an_address_is_refused() {
+    let explorer = Explorer::open(ACTORS, "LongLease");
+    for link in [&explorer.link, &explorer.step(12), &explorer.goal("NoStaleRead")] {
+        assert!(explorer.view(link)["warning"].is_null());
+        assert_says(&explorer.shown(link), &["Planted bug: LongLease"]);
+
+        let cuts = (2..link.len()).map(|end| link[..end].to_owned());
+        for damaged in cuts.chain([format!("{link})"), format!("{link}.")]) {
+            assert_says(&text(&explorer.view(&damaged)["refusal"]), &["incomplete or damaged"]);
+        }
+    }
+
+    // After a change of the model, the same numbers stand for other actions.
+    let offers = explorer.offers(&explorer.step(0));
+    let (_, link) = offers.iter().find(|(_, it)| it.contains("&steps=1&")).expect("an action");
+    for steps in ["&steps=0&", "&steps=999&"] {
+        let outdated = explorer.view(&link.replace("&steps=1&", steps));
+        assert_says(&text(&outdated["refusal"]), &["outdated"]);
+    }
+}
+
+#[test]
+fn a_foreign_address_gets_a_command_that_opens_it() {
+    let other = Explorer::open(ACTORS, "elect");
+    for (program, arguments) in [
+        (ACTORS, "elect --crashes 2"),
+        (ACTORS, "elect --deep"),
+        (ACTORS, "elect VotesTwice Refines --terms 3"),
+        (ACTORS, "--trace tests/fixtures/walk.json"),
+        (ACTORS, "race3 VotesTwice ElectionSafety --seed 2"),
+        (PHANTOM, ""),
+    ] {
+        let own = Explorer::open(program, arguments);
+        let command = text(&other.view(&own.link)["command"]);
+        let (cargo, advised) = command.split_once(" -- explore").expect(&command);
+        assert_eq!(cargo.ends_with("--bin phantom-leader"), program == PHANTOM, "{command}");
+
+        let advised = advised.strip_suffix(&format!(" --address {}", other.address));
+        let opened = Explorer::open(program, advised.expect(&command));
+        assert_eq!(opened.view(&own.link)["rows"], own.view(&own.link)["rows"], "{command}");
+    }
+}
+
+#[test]
+fn the_text_of_a_foreign_address_never_reaches_a_command() {
+    let explorer = Explorer::open(ACTORS, "elect");
+    let unknown = explorer.view(&explorer.link.replace("=elect", "=elect;ls"));
+    assert_says(&text(&unknown["refusal"]), &["a scenario that this program lacks"]);
+    assert!(unknown["command"].is_null());
+
+    let goal = explorer.view(&explorer.link.replace("=elect", "=elect&bug=VotesTwice&goal=;ls"));
+    assert_says(&text(&goal["command"]), &["-- explore elect VotesTwice --address"]);
+}
+
+#[test]
+fn a_search_and_its_saved_run_open_the_same_addresses() {
+    let searched = Explorer::open(ACTORS, "elect VotesTwice ElectionSafety");
+    let saved = Explorer::open(ACTORS, "--trace tests/fixtures/double-vote.json");
+    for goal in ["RivalInLeadersTerm", "Refines"] {
+        let view = searched.view(&searched.goal(goal));
+        let link = text(&view["rows"].as_array().expect(goal).last().expect(goal)["address"]);
+        assert_eq!(saved.shown(&link), searched.shown(&link));
+    }
+}
+
+#[test]
+fn the_actions_of_a_state_have_different_sentences() {
+    let explorer = Explorer::open(ACTORS, "race3");
+    let reads = ["a client of n1 goes to read at n0", "a client of n2 goes to read at n0"];
+    let offers = explorer.offers(&explorer.after(&reads));
+    let sentences = BTreeSet::from_iter(offers.iter().map(|(sentence, _)| sentence));
+    assert_eq!(sentences.len(), offers.len(), "{sentences:#?}");
+}
+
+#[test]
+fn a_lost_message_names_its_sender_and_ends_at_no_server() {
+    let explorer = Explorer::open(ACTORS, "lease");
+    let lost = explorer.after(&["n0 sends to n2", "lost on its way from n0 to n2: "]);
+    let page = explorer.shown(&lost);
+
+    let line = page.split_once("class='lost'").expect(&page).1;
+    let end = line.split_once(" x2='").and_then(|(_, rest)| rest.split('\'').next());
+    assert!(!page.contains(&format!("<line x1='{}'", end.expect(line))), "{page}");
+}
+
+#[test]
+fn other_machines_need_allow_remote() {
+    for program in [ACTORS, PHANTOM] {
+        let mut command = Command::new(program);
+        let output = command.args(["explore", "--address=0.0.0.0:0"]).output().expect("it starts");
+        assert_eq!(output.status.code(), Some(2));
+        assert_says(&String::from_utf8_lossy(&output.stderr), &["add --allow-remote"]);
+
+        let reply = |arguments, host| {
+            Explorer::open(program, arguments).get_from(host, "/").contains("Stateright Explorer")
+        };
+        assert!(!reply("", "page.test"));
+        assert!(reply("", "localhost:3000") && reply("--allow-remote", "page.test"));
+    }
 }
 
 #[test]
@@ -196,7 +349,7 @@ fn the_page_has_words_for_a_lost_disk_a_handover_and_a_snapshot_with_new_voters(
 
     for (arguments, words) in pages {
         let explorer = Explorer::open(ACTORS, arguments);
-        let page = explorer.shown(&explorer.path);
+        let page = explorer.shown(&explorer.link);
 
         assert_says(&page, words);
         assert!(!page.contains("BREAKS THIS RULE"), "{page}");
@@ -207,18 +360,14 @@ fn the_page_has_words_for_a_lost_disk_a_handover_and_a_snapshot_with_new_voters(
 fn the_page_has_words_for_a_lost_snapshot() {
     let explorer = Explorer::open(ACTORS, "change-damage-01-to-0");
 
-    let mut path = "0".to_owned();
-    for action in [
+    let link = explorer.after(&[
         "n0 takes a snapshot",
         "n0 crashes and restarts",
         "n0 tells n1 that it has lost its snapshot",
-    ] {
-        let number = explorer.offers(&path).iter().position(|offer| offer["action"] == action);
-        path += &format!("/{}", number.expect(action));
-    }
+    ]);
 
     let words = ["has lost its snapshot up to 1@t1", "from n0 to n1: SnapshotLost t1 up to 1@t1"];
-    assert_says(&explorer.shown(&path), &words);
+    assert_says(&explorer.shown(&link), &words);
 }
 
 #[test]
@@ -253,7 +402,7 @@ fn each_bug_of_a_rare_step_opens_a_run_with_that_step() {
 
     for (bug, words) in pages {
         let explorer = Explorer::open(ACTORS, bug);
-        let page = explorer.shown(&explorer.path);
+        let page = explorer.shown(&explorer.link);
 
         assert_says(&page, words);
         assert_says(&page, &["BREAKS THIS RULE"]);
@@ -274,14 +423,15 @@ fn the_page_tells_a_failure_of_refines_in_words() {
     ];
 
     assert_says(&explorer.said, &words);
-    assert_says(&explorer.shown(&explorer.path), &words);
-    assert_says(&explorer.shown(&explorer.path), &["Refines is broken", "BREAKS THIS RULE"]);
+    assert_says(&explorer.shown(&explorer.link), &words);
+    assert_says(&explorer.shown(&explorer.link), &["Refines is broken", "BREAKS THIS RULE"]);
 }
 
 #[test]
 fn a_state_before_the_harm_names_the_rule_that_its_run_has_broken() {
     let explorer = Explorer::open(ACTORS, "VotesTwice");
-    let (earlier, _) = explorer.path.rsplit_once('/').expect("the run has steps");
+    let steps = explorer.view(&explorer.link)["selected"].as_u64().expect("a number");
+    let earlier = &explorer.step(steps as usize - 1);
 
     let verdict = "keeps the properties that are listed below the diagram. But n1 breaks this rule";
     assert_says(&explorer.shown(earlier), &[verdict, "BREAKS THIS RULE"]);
@@ -290,7 +440,7 @@ fn a_state_before_the_harm_names_the_rule_that_its_run_has_broken() {
 #[test]
 fn no_arrow_crosses_a_clock() {
     let explorer = Explorer::open(ACTORS, "transfer LongLease");
-    let page = explorer.shown(&explorer.path);
+    let page = explorer.shown(&explorer.link);
     let numbers_after = |start: &str| {
         let values = page.split(start).skip(1).filter_map(|rest| rest.split('\'').next());
         Vec::from_iter(values.map(|value| value.parse::<usize>().expect("a number")))
@@ -304,9 +454,10 @@ fn no_arrow_crosses_a_clock() {
 #[test]
 fn the_phantom_leader_opens_in_the_explorer() {
     let explorer = Explorer::open(PHANTOM, "LongLease");
-    assert_says(&explorer.get("/.status"), &[&format!(r#""Linearizable","{}""#, explorer.path)]);
+    let path = text(&explorer.view(&explorer.link)["path"]);
+    assert_says(&explorer.get("/.status"), &[&format!(r#""Linearizable","{path}""#)]);
     assert_says(
-        &explorer.shown(&explorer.path),
+        &explorer.shown(&explorer.link),
         &[
             "Planted bug: LongLease",
             "Linearizable is broken",
@@ -320,8 +471,8 @@ fn the_phantom_leader_opens_in_the_explorer() {
 #[test]
 fn without_a_bug_the_client_and_its_servers_open_at_the_start() {
     let explorer = Explorer::open(PHANTOM, "");
-    assert_eq!(explorer.path, "0");
-    assert!(explorer.offers("0").iter().any(|offer| offer["action"] == "n0's clock ticks"));
+    assert_says(&explorer.link, &["scenario=phantom&", "&steps=&"]);
+    assert!(explorer.offers(&explorer.link).iter().any(|(action, _)| action == "n0's clock ticks"));
 }
 
 #[test]
@@ -353,8 +504,9 @@ fn the_phantom_leader_names_wrong_arguments() {
         ("LongLeash", "\"LongLeash\" is not a bug"),
         ("LongLease NoPreVote", "at most one bug"),
         ("LongLease --address 127.0.0.1:0", "needs `explore`"),
+        ("LongLease --allow-remote", "needs `explore`"),
         ("explore --address", "needs HOST:PORT"),
-        (&in_use, "Choose another with --address"),
+        (&in_use, "choose another port with --address"),
     ] {
         let output = Command::new(PHANTOM).args(arguments.split(' ')).output().expect("it starts");
         assert_eq!(output.status.code(), Some(2), "{arguments}");

@@ -35,7 +35,8 @@ struct Explorer {
     program: Child,
     said: String,
     address: String,
-    steps: String,
+    /// The link's part after its `#`.
+    link: String,
 }
 
 impl Explorer {
@@ -48,9 +49,9 @@ impl Explorer {
         let lines = BufReader::new(program.stdout.as_mut().expect("a pipe")).lines();
         let lines = lines.map_while(Result::ok).take_while(|line| !line.starts_with("Press"));
         let said = Vec::from_iter(lines).join(" ");
-        let link = said.split_once("http://").and_then(|(_, link)| link.split_once("/#/steps/"));
-        let (address, steps) = link.unwrap_or_default();
-        Explorer { program, address: address.into(), steps: steps.into(), said }
+        let link = said.split_once("http://").and_then(|(_, link)| link.split_once("/#"));
+        let (address, link) = link.unwrap_or_default();
+        Explorer { program, address: address.into(), link: link.into(), said }
     }
 
     fn get(&self, path: &str) -> Value {
@@ -61,11 +62,14 @@ impl Explorer {
         serde_json::from_str(answer.split_once("\r\n\r\n").expect("a body").1).expect("JSON")
     }
 
+    /// What the page gets for the program's link.
+    fn view(&self) -> Value {
+        self.get(&format!("/.view/900?{}", self.link))
+    }
+
     /// What the page shows above the servers' states, at the end of the run.
     fn picture(&self) -> String {
-        let (before, last) = self.steps.rsplit_once('/').expect("the run has a step");
-        let choices = self.get(&format!("/.states/{before}"));
-        choices[last.parse::<usize>().expect("a number")]["svg"].as_str().expect("HTML").into()
+        self.view()["picture"].as_str().expect("HTML").into()
     }
 }
 
@@ -79,7 +83,7 @@ impl Drop for Explorer {
 fn a_saved_run_opens_in_the_explorer_at_its_last_step() {
     let explorer = Explorer::open("--trace tests/fixtures/double-vote.json");
     assert!(explorer.said.contains("This run violates ElectionSafety"), "{}", explorer.said);
-    assert_eq!(explorer.steps.matches('/').count(), 14);
+    assert_eq!(explorer.view()["selected"], 14);
     assert!(explorer.picture().contains("n0 and n1 both lead term 1"));
 }
 
@@ -218,14 +222,14 @@ fn the_counterexample_of_a_family_opens_with_its_printed_command() {
     let explorer = Explorer::open(arguments);
     let (story, _) = explorer.said.split_once(" This run violates").expect("a run");
     assert!(text.contains(story) && explorer.picture().contains(story), "{story}: {text}");
-    assert_eq!(explorer.steps, Explorer::open("every-change NoJointConsensus").steps);
+    assert_eq!(explorer.link, Explorer::open("every-change NoJointConsensus").link);
 }
 
 #[test]
 fn without_a_bug_the_sound_model_opens() {
     for arguments in ["", "shrink"] {
         let explorer = Explorer::open(arguments);
-        assert_eq!(explorer.steps, "0");
+        assert_eq!(explorer.view()["path"], "0");
         let goals = explorer.get("/.page")["goals"].to_string();
         assert!(goals.contains("NoStaleRead") && goals.contains("ChangeCompleted"), "{goals}");
 
@@ -233,10 +237,7 @@ fn without_a_bug_the_sound_model_opens() {
         assert_eq!(explorer.get("/.status")["properties"].to_string(), "[]");
         let choices = explorer.get("/.states/0");
         assert!(choices.to_string().contains("Always NoStaleRead: true here"), "{choices}");
-        assert!(
-            choices[0]["svg"].as_str().expect("a text").contains("No bug is planted"),
-            "{choices}"
-        );
+        assert!(explorer.picture().contains("No bug is planted"));
     }
 }
 
@@ -244,7 +245,7 @@ fn without_a_bug_the_sound_model_opens() {
 fn a_bug_that_does_no_harm_in_a_scenario_opens_that_scenario_from_its_start() {
     let explorer = Explorer::open("wipe LongLease");
     assert!(explorer.said.contains("the planted bug went unnoticed"), "{}", explorer.said);
-    assert!(explorer.get("/.states/0").to_string().contains("Planted bug: LongLease"));
+    assert!(explorer.picture().contains("Planted bug: LongLease"));
 
     assert_eq!(run("explore wipe LeaseExclusive --address=127.0.0.1:0").status.code(), Some(1));
 }
@@ -288,7 +289,7 @@ fn wrong_arguments_are_named() {
         ("--seed many", "needs a whole number"),
         ("explore NoPreVote --address", "needs HOST:PORT"),
         ("explore NoPreVote --json", "works only without"),
-        (&in_use, "Choose another with --address"),
+        (&in_use, "choose another port with --address"),
     ] {
         let output = run(arguments);
         let error = String::from_utf8_lossy(&output.stderr).replace('\n', " ");

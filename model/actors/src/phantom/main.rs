@@ -8,11 +8,12 @@ mod view;
 
 use std::error::Error;
 use std::io::{self, Write, stderr, stdout};
-use std::net::TcpListener;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use quorate_actors::results::page::{Goal, MOST_STATES, Page, Position, Step, reserve};
+use quorate_actors::results::page::{
+    DEFAULT_ADDRESS, Finding, Goal, MOST_STATES, Page, Position, Reserved, Step, reserve,
+};
 use quorate_actors::results::{Steps, grouped, line, news, opening, wrapped};
 use quorate_actors::{BUGS, Bug, model, with_monitor};
 use stateright::{Checker, Expectation, HasDiscoveries, Model, Path};
@@ -28,12 +29,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "\
 Usage: phantom-leader [BUG]
-       phantom-leader explore [BUG] [--address HOST:PORT]
+       phantom-leader explore [BUG] [--address HOST:PORT] [--allow-remote]
 
 A client writes through one server. Once that has succeeded, it reads from
 another, which answers under its lease. Try the bug LongLease.
 `explore` serves the run in Stateright's Explorer, or else lets you choose each step.
 Without a BUG, it searches nothing.
+--allow-remote lets other machines use that page, without a password.
 Exit codes: 0 every history is linearizable, 1 one is not, 2 an error.";
 
 /// The command line.
@@ -41,6 +43,7 @@ struct Request {
     bug: Bug,
     /// Where to serve the Explorer, if at all.
     address: Option<String>,
+    allows_remote: bool,
 }
 
 /// A run whose history is not linearizable.
@@ -65,12 +68,10 @@ fn run(words: &[String]) -> Result<ExitCode, Box<dyn Error>> {
         return Ok(ExitCode::SUCCESS);
     }
 
-    let Request { bug, address } = parse(words).map_err(|error| format!("{error}\n\n{USAGE}"))?;
-    let listener = address.as_deref().map(reserve).transpose()?;
+    let Request { bug, address, allows_remote } =
+        parse(words).map_err(|error| format!("{error}\n\n{USAGE}"))?;
+    let listener = address.map(|it| reserve(&it, allows_remote)).transpose()?;
     let only_opens = listener.is_some() && bug == Bug::None;
-
-    // Stateright would serve the working directory's folder `ui`, such as `model/ui`, in place of its own page.
-    let _ = std::env::set_current_dir("/");
 
     let violation = if only_opens { None } else { search_both(bug)? };
     match (&violation, listener) {
@@ -88,11 +89,14 @@ fn parse(words: &[String]) -> Result<Request, String> {
     let mut bug = None;
     let mut explores = false;
     let mut address = None;
+    let mut allows_remote = false;
 
     let mut words = words.iter().map(String::as_str);
     while let Some(word) = words.next() {
         if word == "explore" {
             explores = true;
+        } else if word == "--allow-remote" {
+            allows_remote = true;
         } else if word == "--address" {
             address = Some(words.next().ok_or("--address needs HOST:PORT.")?);
         } else if let Some(value) = word.strip_prefix("--address=") {
@@ -103,11 +107,17 @@ fn parse(words: &[String]) -> Result<Request, String> {
     }
 
     if explores {
-        address = address.or(Some("127.0.0.1:3000"));
+        address = address.or(Some(DEFAULT_ADDRESS));
     } else if address.is_some() {
         return Err("--address needs `explore`.".into());
+    } else if allows_remote {
+        return Err("--allow-remote needs `explore`.".into());
     }
-    Ok(Request { bug: bug.unwrap_or(Bug::None), address: address.map(str::to_owned) })
+    Ok(Request {
+        bug: bug.unwrap_or(Bug::None),
+        address: address.map(str::to_owned),
+        allows_remote,
+    })
 }
 
 fn bug_named(name: &str) -> Result<Bug, String> {
@@ -196,7 +206,7 @@ fn print_run(bug: Bug, violation: &Violation) -> io::Result<()> {
     writeln!(out, "\nFailed: Stateright's LinearizabilityTester rejects this history.")
 }
 
-fn serve_run(bug: Bug, violation: &Violation, listener: TcpListener) -> io::Result<()> {
+fn serve_run(bug: Bug, violation: &Violation, listener: Reserved) -> io::Result<()> {
     let run = Some((LINEARIZABLE, violation.steps.clone()));
     let page = Page { run, ..page(bug, violation.reads_from_n0) };
 
@@ -218,12 +228,15 @@ fn page(bug: Bug, reads_from_n0: bool) -> Page {
 }
 
 /// A shortest run that decides this property or witness.
-fn find(bug: Bug, reads_from_n0: bool, name: &'static str) -> Option<Vec<Step>> {
+fn find(bug: Bug, reads_from_n0: bool, name: &'static str) -> Finding {
     let mut searched = register(model(scenario(), bug), reads_from_n0);
     searched.properties.retain(|it| it.name == name);
 
     // Stateright's limit also counts the states that it meets again.
     let checker = searched.checker().target_state_count(MOST_STATES).spawn_bfs().join();
-    let (_, steps) = shown_run(bug, reads_from_n0, &checker.discovery(name)?.into_actions());
-    Some(steps)
+    match checker.discovery(name) {
+        Some(path) => Finding::Run(shown_run(bug, reads_from_n0, &path.into_actions()).1),
+        None if checker.state_count() < MOST_STATES => Finding::NoRun,
+        None => Finding::GaveUp,
+    }
 }

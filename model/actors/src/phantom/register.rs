@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use quorate_actors::results::page::PHANTOM;
 use quorate_actors::{Event, Msg, RaftActor, RaftModel, Scenario, Server, Shared, Timer};
 use quorate_spec::{EntryId, Index, Log};
 use stateright::Expectation::{Always, Sometimes};
@@ -33,7 +34,7 @@ pub(crate) struct Store {
 pub(crate) fn scenario() -> Scenario {
     let restart = Scenario::named("restart").expect("the scenario exists");
     Scenario {
-        name: "phantom",
+        name: PHANTOM,
         crashes: Some(0),
         max_candidates: Some(1),
         is_monitored: false,

@@ -2,23 +2,21 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
-use std::net::TcpListener;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-pub(crate) use quorate_actors::results::page::reserve;
-use quorate_actors::results::page::{Goal, MOST_STATES, Page, Position, Step};
+use quorate_actors::results::page::{Finding, Goal, MOST_STATES, Page, Position, Reserved, Step};
 use quorate_actors::results::{story, wrapped};
 use quorate_actors::search::{Interruption, Run, Search, Stage};
 use quorate_actors::{
-    Bug, Invariant, RaftModel, Scenario, State, model, model_for, next_within_bounds, with_monitor,
+    Bug, Invariant, REFINES, RaftModel, Scenario, State, model, model_for, next_within_bounds,
+    with_monitor,
 };
 use stateright::{Expectation, Model};
 
-/// Stateright would serve the working directory's folder `ui`, such as `model/ui`, in place of its own page.
-pub(crate) fn leave_working_directory() {
-    let _ = std::env::set_current_dir("/");
-}
+/// The page's search goes on at least so long, because a symbolic search passes `MOST_STATES` at once.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Serves until the process ends.
 pub(crate) fn serve(
@@ -26,7 +24,7 @@ pub(crate) fn serve(
     bug: Bug,
     run: Option<&Run>,
     advice: Option<String>,
-    reserved: TcpListener,
+    reserved: Reserved,
 ) -> io::Result<()> {
     let start = start(scenario, bug, run.map(|run| run.property));
     let expects_violations = bug != Bug::None || run.is_some_and(Run::is_counterexample);
@@ -57,6 +55,10 @@ fn steps_of(run: &Run) -> Vec<Step> {
 
 /// Every property and witness of the scenario.
 fn goals(scenario: Scenario, bug: Bug, expects_violations: bool) -> Vec<Goal> {
+    // An address may name Refines, even if this program's own search had no monitor.
+    let had_monitor = scenario.is_monitored;
+    let scenario = Scenario { is_monitored: true, ..scenario };
+
     let mut goals = Vec::new();
     for property in model(scenario, Bug::None).properties {
         let name = property.name;
@@ -79,17 +81,26 @@ fn goals(scenario: Scenario, bug: Bug, expects_violations: bool) -> Vec<Goal> {
         let witnesses = Invariant::named(name).map_or(&[][..], |it| it.witnesses);
         witnesses.iter().any(|(witness, _)| scenario.witnesses.contains(witness))
     };
-    goals.sort_by_key(|goal| !is_at_stake(goal.name));
+    // Addresses of release 17 count the goals, and Refines was one only with the monitor.
+    goals.sort_by_key(|goal| (goal.name == REFINES && !had_monitor, !is_at_stake(goal.name)));
     goals
 }
 
-fn find(scenario: Scenario, bug: Bug, name: &str) -> Option<Vec<Step>> {
+fn find(scenario: Scenario, bug: Bug, name: &str) -> Finding {
+    let begun = Instant::now();
     let progress = |stage, states| match stage {
-        Stage::First if states > MOST_STATES => ControlFlow::Break(Interruption::TimeLimit),
+        Stage::First if states > MOST_STATES && begun.elapsed() > PATIENCE => {
+            ControlFlow::Break(Interruption::TimeLimit)
+        }
         _ => ControlFlow::Continue(()),
     };
     let search = Search { wanted: Some(name), progress: &progress, ..Search::default() };
-    search.run(&model_for(scenario, bug, Some(name))).run.as_ref().map(steps_of)
+    let outcome = search.run(&model_for(scenario, bug, Some(name)));
+    match &outcome.run {
+        Some(run) => Finding::Run(steps_of(run)),
+        None if outcome.is_complete() => Finding::NoRun,
+        None => Finding::GaveUp,
+    }
 }
 
 /// A state of the actor model.

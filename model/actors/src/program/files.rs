@@ -15,7 +15,8 @@ use crate::explorer;
 use crate::request::Request;
 
 /// All that the command line may have beside `--trace`. A replay needs only one thread.
-const BESIDE_TRACE: [&str; 5] = ["--trace", "explore", "--address", "--json", "--threads"];
+const BESIDE_TRACE: [&str; 6] =
+    ["--trace", "explore", "--address", "--allow-remote", "--json", "--threads"];
 
 /// The value of `--trace`.
 pub(crate) fn to_open(text: &str) -> Result<PathBuf, &'static str> {
@@ -77,8 +78,7 @@ pub(crate) fn open(file: &Path, request: &Request) -> Result<ExitCode, Box<dyn E
     let SavedActorRun { scenario, bug, run } = &saved;
 
     if request.explore {
-        explorer::leave_working_directory();
-        explorer::serve(*scenario, *bug, Some(run), None, explorer::reserve(request.address())?)?;
+        explorer::serve(*scenario, *bug, Some(run), None, request.reserve_address()?)?;
     } else if request.json {
         writeln!(stdout(), "{:#}", export(scenario, *bug, run))?;
     } else {

@@ -89,8 +89,7 @@ fn warn_of_slow_conditions(request: &Request) {
 }
 
 fn explore(request: &Request) -> Result<ExitCode, Box<dyn Error>> {
-    explorer::leave_working_directory();
-    let listener = explorer::reserve(request.address())?;
+    let listener = request.reserve_address()?;
 
     if request.only_opens() {
         explorer::serve(request.scenario_to_open(), request.bug, None, None, listener)?;

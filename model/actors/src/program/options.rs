@@ -116,6 +116,12 @@ pub(crate) const OPTIONS: &[Flag] = &[
         about: "where `explore` listens",
         set: |request, text| store(&mut request.address, address(text)?),
     },
+    Flag {
+        names: &["--allow-remote"],
+        value: None,
+        about: "lets other machines use that page, without a password",
+        set: |request, _| store(&mut request.allows_remote, true),
+    },
 ];
 
 fn store<T>(field: &mut T, value: impl Into<T>) -> Result<(), String> {

@@ -1,9 +1,11 @@
 //! Reads the command line.
 
+use std::error::Error;
 use std::path::PathBuf;
 use std::thread;
 use std::time::Instant;
 
+use quorate_actors::results::page::{DEFAULT_ADDRESS, Reserved, reserve};
 use quorate_actors::search::{DEFAULT_SEED, slow_conditions};
 use quorate_actors::{
     BUGS, Bug, DEEP, REFINES, RaftModel, SCENARIOS, Scenario, WALKS, every_change, families,
@@ -20,6 +22,7 @@ pub(crate) struct Request {
     named: Vec<Scenario>,
     pub(crate) bounds: Bounds,
     pub(crate) address: Option<String>,
+    pub(crate) allows_remote: bool,
     pub(crate) export: Option<PathBuf>,
     pub(crate) trace: Option<PathBuf>,
     /// The names and options on the command line, without the values that follow options.
@@ -54,6 +57,7 @@ impl Request {
             named: Vec::new(),
             bounds: Bounds::default(),
             address: None,
+            allows_remote: false,
             export: None,
             trace: None,
             words: Vec::new(),
@@ -149,8 +153,8 @@ impl Request {
         self.explore && self.bug == Bug::None && self.property.is_none()
     }
 
-    pub(crate) fn address(&self) -> &str {
-        self.address.as_deref().unwrap_or("127.0.0.1:3000")
+    pub(crate) fn reserve_address(&self) -> Result<Reserved, Box<dyn Error>> {
+        reserve(self.address.as_deref().unwrap_or(DEFAULT_ADDRESS), self.allows_remote)
     }
 
     /// Whether the check has all scenarios of `--deep`.
@@ -224,6 +228,10 @@ impl Request {
         let is_misplaced = if self.explore { self.json } else { self.address.is_some() };
         if is_misplaced {
             return Err("--address needs `explore`, and --json works only without it.");
+        }
+
+        if self.allows_remote && !self.explore {
+            return Err("--allow-remote needs `explore`.");
         }
 
         if self.bounds.skips_monitor && self.property == Some(REFINES) {

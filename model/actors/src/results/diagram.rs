@@ -9,16 +9,20 @@ use super::labels::{describe_taken, lease, promise};
 use super::news::{BREACH, news, opening};
 use super::page::Step;
 use super::story::{Quorum, Steps, words};
-use super::text::wrapped;
+use super::text::wrapped_at;
 use crate::{Action, Msg, Scenario, State, Timer, servers_of};
 
+/// The distance between two servers, and that distance in a diagram that is narrower than `NARROW`.
 const COLUMN: usize = 52;
+const NARROW_COLUMN: usize = 28;
+const NARROW: usize = 700;
 const LINE: usize = 16;
 /// The width of the clocks' column, between the servers and the texts. No arrow crosses it.
 const CLOCK_WIDTH: usize = 44;
-/// The width of the texts to the right of the servers, and how many letters fit into it.
-const TEXT_WIDTH: usize = 600;
-const TEXT_LETTERS: usize = 80;
+/// The least and the most width of the texts to the right of the servers.
+const TEXT_WIDTHS: (usize, usize) = (180, 600);
+/// The indent of a step's further lines.
+const INDENT: usize = 20;
 
 const BRIGHT: &str = "#e7ecef";
 const PLAIN: &str = "#d0d5d9";
@@ -26,6 +30,7 @@ const NEWS: &str = "#f2e27a";
 const LEASE: &str = "#5fd38d";
 const PROMISE: &str = "#ffa94d";
 const CLOCK: &str = "#9ec5fe";
+const LOST: &str = "#bbbbbb";
 const ALARM: &str = "#ff8787";
 const MARKER: &str = "<marker id='arrow' markerWidth='6' markerHeight='6' refX='6' refY='3' \
     orient='auto'><polygon points='0 0, 6 3, 0 6' fill='#e7ecef'/></marker>";
@@ -33,20 +38,24 @@ const MARKER: &str = "<marker id='arrow' markerWidth='6' markerHeight='6' refX='
 /// The diagram as SVG. `broken` is the property that the last state breaks.
 pub fn diagram(scenario: &Scenario, run: &Steps, broken: Option<&str>) -> String {
     let actions = run.iter().filter_map(|(_, action)| action.clone());
-    diagram_of_steps(scenario, run, &Vec::from_iter(actions.map(Step::Cluster)), broken)
+    let steps = Vec::from_iter(actions.map(Step::Cluster));
+    diagram_of_steps(scenario, run, &steps, broken, usize::MAX)
 }
 
-/// Like [`diagram`], for a run in which a client may take steps too.
+/// Like [`diagram`], for a run in which a client may take steps too. The texts wrap to fit into `room`
+/// pixels.
 pub(super) fn diagram_of_steps(
     scenario: &Scenario,
     run: &Steps,
     steps: &[Step],
     broken: Option<&str>,
+    room: usize,
 ) -> String {
     let first = &run[0].0;
     let last = &run[run.len() - 1].0;
     let columns = first.actor_states.len();
-    let mut drawing = Drawing { scenario, svg: String::new(), y: 0, columns, sent: Vec::new() };
+    let mut drawing =
+        Drawing { scenario, svg: String::new(), y: 0, columns, room, sent: Vec::new() };
 
     drawing.heading(first);
     for (index, step) in steps.iter().enumerate() {
@@ -62,7 +71,7 @@ pub(super) fn diagram_of_steps(
         drawing.last_clocks(last);
     }
 
-    let width = drawing.left_of_texts() + TEXT_WIDTH;
+    let width = drawing.left_of_texts() + drawing.text_width();
     let height = drawing.y + 8;
     format!(
         "<svg viewBox='0 0 {width} {height}' style='width: 100%; max-width: {width}px' \
@@ -77,6 +86,8 @@ struct Drawing<'a> {
     /// The height of the latest row.
     y: usize,
     columns: usize,
+    /// The width that the diagram may have.
+    room: usize,
     /// The messages so far, with the height at which each left.
     sent: Vec<(Envelope<Msg>, usize)>,
 }
@@ -91,10 +102,8 @@ impl Drawing<'_> {
 
         for paragraph in opening(self.scenario, first) {
             let colour = if paragraph.contains(BREACH) { ALARM } else { BRIGHT };
-            for (text, colour) in lines_of(&paragraph, colour) {
-                self.note(&text, colour);
-                self.y += LINE;
-            }
+            self.paragraph(&paragraph, colour, None);
+            self.y += LINE;
         }
         self.y -= LINE / 2;
 
@@ -115,11 +124,11 @@ impl Drawing<'_> {
             }
             self.advance(first, LINE);
             let until = until.map_or(String::new(), |it| format!(", at first until {it}"));
-            self.note(&format!("{bar}{until}"), colour);
+            self.paragraph(&format!("{bar}{until}"), colour, Some(first));
         }
 
         self.advance(first, LINE);
-        self.note("Blue: the clock of the server that takes the step", CLOCK);
+        self.paragraph("Blue: the clock of the server that takes the step", CLOCK, Some(first));
     }
 
     fn step(&mut self, number: usize, before: &State, step: &Step, after: &State) {
@@ -162,23 +171,23 @@ impl Drawing<'_> {
         };
 
         let mut pieces = Vec::new();
-        pieces.extend(lines_of(&format!("{number}. {sentence}"), colour));
+        pieces.extend(self.lines_of(&format!("{number}. {sentence}"), colour));
         for (index, item) in news.iter().enumerate() {
             let colour = if item.contains(BREACH) { ALARM } else { NEWS };
             let comma = if index + 1 < news.len() && !item.ends_with('.') { "," } else { "" };
-            pieces.extend(lines_of(&format!("{item}{comma}"), colour));
+            pieces.extend(self.lines_of(&format!("{item}{comma}"), colour));
         }
 
         let mut line = String::new();
         let mut letters = 0;
         for (text, colour) in pieces {
             let mut gap = if letters == 0 { 0 } else { 6 };
-            if letters > 0 && letters + text.len() > TEXT_LETTERS {
+            if letters > 0 && letters + text.len() > self.letters() {
                 self.note(&line, PLAIN);
                 self.advance(after, LINE);
                 line.clear();
                 letters = 0;
-                gap = 20;
+                gap = INDENT;
             }
 
             line += &format!("<tspan fill='{colour}' dx='{gap}'>{text}</tspan>");
@@ -197,7 +206,7 @@ impl Drawing<'_> {
                 *server
             }
             Step::Client(server, _) => {
-                let x = column_of(*server);
+                let x = self.column_of(*server);
                 self.svg += &format!(
                     "<path class='client' d='M{x} {y} m0 -7 l7 7 l-7 7 l-7 -7z' fill='{NEWS}'/>"
                 );
@@ -215,23 +224,27 @@ impl Drawing<'_> {
             Deliver { src, dst, msg } => format!(
                 "<line x1='{}' y1='{}' x2='{}' y2='{y}' class='svg-event-line' \
                  marker-end='url(#arrow)' style='stroke: {BRIGHT}; stroke-width: 1.3'/>",
-                column_of(*src),
+                self.column_of(*src),
                 self.departure(Envelope { src: *src, dst: *dst, msg }),
-                column_of(*dst)
+                self.column_of(*dst)
             ),
-            Drop(Envelope { src, dst, msg }) => format!(
-                "<line x1='{}' y1='{}' x2='{}' y2='{y}' stroke='#bbbbbb' stroke-dasharray='3'/>",
-                column_of(*src),
-                self.departure(Envelope { src: *src, dst: *dst, msg }),
-                column_of(*src).midpoint(column_of(*dst))
-            ),
+            Drop(Envelope { src, dst, msg }) => {
+                // The line ends between the receiver and its neighbour, where no server is.
+                let (from, to) = (self.column_of(*src), self.column_of(*dst));
+                let end = if from > to { to + self.spacing() / 2 } else { to - self.spacing() / 2 };
+                format!(
+                    "<line class='lost' x1='{from}' y1='{}' x2='{end}' y2='{y}' stroke='{LOST}' \
+                     stroke-dasharray='3'/><circle cx='{end}' cy='{y}' r='3' fill='none' stroke='{LOST}'/>",
+                    self.departure(Envelope { src: *src, dst: *dst, msg })
+                )
+            }
             Timeout(id, Timer::Crash | Timer::LoseDisk) => format!(
                 "<path class='crash' d='M{} {y} m-7 -7 l14 14 m0 -14 l-14 14' stroke='{ALARM}' \
                  stroke-width='3'/>",
-                column_of(*id)
+                self.column_of(*id)
             ),
             Timeout(id, _) => {
-                format!("<circle cx='{}' cy='{y}' r='4' fill='{BRIGHT}'/>", column_of(*id))
+                format!("<circle cx='{}' cy='{y}' r='4' fill='{BRIGHT}'/>", self.column_of(*id))
             }
             _ => String::new(),
         }
@@ -248,10 +261,10 @@ impl Drawing<'_> {
     fn advance(&mut self, state: &State, by: usize) {
         for (index, server) in servers_of(state).enumerate() {
             if lease(server).is_some() {
-                self.bar("lease", column(index) - 9, by, LEASE);
+                self.bar("lease", self.column(index) - 9, by, LEASE);
             }
             if promise(server).is_some() {
-                self.bar("promise", column(index) + 3, by, PROMISE);
+                self.bar("promise", self.column(index) + 3, by, PROMISE);
             }
         }
         self.y += by;
@@ -269,7 +282,7 @@ impl Drawing<'_> {
     fn timelines(&self) -> String {
         let top = 2 * LINE - 4;
         let bottom = self.y;
-        String::from_iter((0..self.columns).map(column).map(|x| {
+        String::from_iter((0..self.columns).map(|it| self.column(it)).map(|x| {
             format!("<line x1='{x}' y1='{top}' x2='{x}' y2='{bottom}' class='svg-actor-timeline'/>")
         }))
     }
@@ -278,10 +291,10 @@ impl Drawing<'_> {
         self.y += LINE + 6;
         let y = self.y - 5;
         for id in quorum.group.ids() {
-            let x = column(id.0 as usize);
+            let x = self.column(id.0 as usize);
             self.svg += &format!("<circle class='quorum' cx='{x}' cy='{y}' r='8' fill='{ALARM}'/>");
         }
-        self.note(&quorum.deed, ALARM);
+        self.paragraph(&quorum.deed, ALARM, None);
     }
 
     fn last_clocks(&mut self, last: &State) {
@@ -290,7 +303,7 @@ impl Drawing<'_> {
             self.label(index, &server.now.to_string());
         }
         let tick = self.scenario.tick;
-        self.note(&format!("The clocks at the end. They may differ by {tick}."), BRIGHT);
+        self.paragraph(&format!("The clocks at the end. They may differ by {tick}."), BRIGHT, None);
     }
 
     /// What this server's clock shows, in small print before the step's sentence.
@@ -305,11 +318,11 @@ impl Drawing<'_> {
 
     fn left_of_texts(&self) -> usize {
         let clocks = if self.scenario.ticks > 0 { CLOCK_WIDTH } else { 0 };
-        column(self.columns) - 20 + clocks
+        self.spacing() * self.columns + 4 + clocks
     }
 
     fn label(&mut self, index: usize, text: &str) {
-        let x = column(index);
+        let x = self.column(index);
         let y = self.y;
         self.svg += &format!(
             "<text x='{x}' y='{y}' text-anchor='middle' class='svg-actor-label'>{text}</text>"
@@ -322,11 +335,45 @@ impl Drawing<'_> {
         let y = self.y;
         self.svg += &format!("<text x='{x}' y='{y}' fill='{colour}'>{text}</text>");
     }
-}
 
-/// The text in pieces that each fit on a line, each with this colour.
-fn lines_of(text: &str, colour: &'static str) -> Vec<(String, &'static str)> {
-    wrapped(text, "").lines().map(|line| (line.to_owned(), colour)).collect()
+    /// A text on as many lines as it needs. The leases and promises of `state` go on beside it.
+    fn paragraph(&mut self, text: &str, colour: &'static str, state: Option<&State>) {
+        for (index, (line, _)) in self.lines_of(text, colour).into_iter().enumerate() {
+            match state {
+                _ if index == 0 => {}
+                Some(state) => self.advance(state, LINE),
+                None => self.y += LINE,
+            }
+            self.note(&line, colour);
+        }
+    }
+
+    /// The text in pieces that each fit on a line, each with this colour.
+    fn lines_of(&self, text: &str, colour: &'static str) -> Vec<(String, &'static str)> {
+        let lines = wrapped_at(self.letters(), text, "");
+        lines.lines().map(|line| (line.to_owned(), colour)).collect()
+    }
+
+    fn text_width(&self) -> usize {
+        self.room.saturating_sub(self.left_of_texts()).clamp(TEXT_WIDTHS.0, TEXT_WIDTHS.1)
+    }
+
+    /// How many letters fit on a line. Four letters take about 29 pixels.
+    fn letters(&self) -> usize {
+        (self.text_width() - INDENT) * 4 / 29
+    }
+
+    fn spacing(&self) -> usize {
+        if self.room < NARROW { NARROW_COLUMN } else { COLUMN }
+    }
+
+    fn column(&self, index: usize) -> usize {
+        self.spacing() / 2 + self.spacing() * index
+    }
+
+    fn column_of(&self, id: Id) -> usize {
+        self.column(usize::from(id))
+    }
 }
 
 /// Whether the step gets a row only for its news. A message gets its row when it arrives.
@@ -336,12 +383,4 @@ fn is_routine(step: &Step) -> bool {
         timer,
         Timer::Clock | Timer::Sync | Timer::Send(_) | Timer::SendOne(_) | Timer::SendTwice(_)
     )
-}
-
-fn column(index: usize) -> usize {
-    24 + COLUMN * index
-}
-
-fn column_of(id: Id) -> usize {
-    column(usize::from(id))
 }

@@ -1,18 +1,18 @@
 //! Numbers and paragraphs for a terminal.
 
+use quorate_testbed::server::narrate;
+
 /// The columns of a terminal.
 pub(super) const WIDTH: usize = 80;
 
 /// The number with its noun, such as "1 term" or "2 terms".
 pub(super) fn count(number: u64, noun: &str) -> String {
-    let ending = if number == 1 { "" } else { "s" };
-    format!("{number} {noun}{ending}")
+    narrate::counted(number, noun)
 }
 
 /// Like [`count`], with commas between the thousands: "1,110 states".
 pub(super) fn amount(number: usize, noun: &str) -> String {
-    let ending = if number == 1 { "" } else { "s" };
-    format!("{} {noun}{ending}", grouped(number))
+    narrate::counted(grouped(number), noun)
 }
 
 /// The items in a sentence, such as "4, 7 and 13".
@@ -25,16 +25,21 @@ pub(super) fn listed(items: &[String]) -> String {
 
 /// The text in lines of at most 80 columns. Each line after the first begins with `indent`.
 pub fn wrapped(text: &str, indent: &str) -> String {
+    wrapped_at(WIDTH, text, indent)
+}
+
+/// Like [`wrapped`], with so many columns.
+pub(super) fn wrapped_at(width: usize, text: &str, indent: &str) -> String {
     if let Some((first, rest)) = text.split_once('\n') {
-        let rest = wrapped(&format!("{indent}{rest}"), indent);
-        return format!("{}\n{rest}", wrapped(first, indent));
+        let rest = wrapped_at(width, &format!("{indent}{rest}"), indent);
+        return format!("{}\n{rest}", wrapped_at(width, first, indent));
     }
 
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
         match lines.last_mut() {
             None => lines.push(word.into()),
-            Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
+            Some(line) if line.len() + word.len() < width => *line += &format!(" {word}"),
             Some(_) => lines.push(format!("{indent}{word}")),
         }
     }
@@ -43,8 +48,5 @@ pub fn wrapped(text: &str, indent: &str) -> String {
 
 /// The number with a comma between its thousands.
 pub fn grouped(number: usize) -> String {
-    match number / 1000 {
-        0 => number.to_string(),
-        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
-    }
+    narrate::grouped(number as u64)
 }

@@ -3,17 +3,17 @@
 //! The Explorer's clicks ignore `within_boundary`, and its verdicts come only from its own search. So
 //! `next_state` enforces the scenario's bounds, and the boundary leads that search along the run.
 //!
-//! The page's own run has the first state 0. The run of each goal has a first state of its own after it.
+//! The first state 0 is the page's own. Each goal has another one, whose model has that goal's properties.
 
 use std::collections::HashMap;
 use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use stateright::{Expectation, Model, Path, Property};
+use stateright::{Expectation, Model, Property};
 
-use super::picture::picture;
-use super::{Page, Position, Step};
+use super::address::Subject;
+use super::{Finding, Page, Position, Step};
 use crate::Invariant;
 use crate::results::labels::in_flight;
 
@@ -21,14 +21,16 @@ use crate::results::labels::in_flight;
 const REMEMBERED: usize = 10_000;
 
 /// The possible steps, by first state and fingerprint.
-type PossibleSteps = HashMap<(usize, u64), Vec<Step>>;
+type PossibleSteps = HashMap<(usize, u64), Arc<[Step]>>;
 
-/// The Explorer shows this name.
+/// The page's model.
 #[derive(Clone)]
 pub(super) struct RaftActors {
     pub(super) page: Arc<Page>,
+    pub(super) subject: Subject,
+    pub(super) starts: Vec<Place>,
     /// The result of each goal's search.
-    found: Arc<[OnceLock<Option<Vec<Step>>>]>,
+    found: Arc<[OnceLock<Finding>]>,
     /// For each offered action, the Explorer replays the whole path to it.
     possible: Arc<Mutex<PossibleSteps>>,
 }
@@ -40,80 +42,58 @@ pub(super) struct Place {
     fingerprint: u64,
     /// The number of the first state.
     pub(super) start: usize,
-    /// How many steps of that first state's run lead here. `None` once the user has left that run.
+    /// How many steps of the page's own run lead here. `None` away from that run.
     progress: Option<usize>,
     /// For the state's text, which cannot see the page.
     has_clocks: bool,
 }
 
-/// An action of the page.
-#[derive(Clone, PartialEq, Debug)]
-pub(super) enum Choice {
-    Take(Step),
-    /// Stays in the state, and offers all its steps.
-    Unfold,
-}
-
 impl RaftActors {
     pub(super) fn new(page: Page) -> RaftActors {
-        let found = page.goals.iter().map(|_| OnceLock::new()).collect();
-        RaftActors { page: Arc::new(page), found, possible: Arc::default() }
-    }
+        let positions = [&page.start].into_iter().chain(page.goals.iter().map(|goal| &goal.start));
+        let starts = positions.enumerate().map(|(start, position)| Place {
+            position: position.clone(),
+            fingerprint: position.fingerprint(),
+            start,
+            progress: (start == 0).then_some(0),
+            has_clocks: page.scenario.ticks > 0,
+        });
+        let found = page.goals.iter().map(|goal| match &page.run {
+            Some((name, steps)) if *name == goal.name => Finding::Run(steps.clone()).into(),
+            _ => OnceLock::new(),
+        });
 
-    /// The run from this first state: the property or witness that it decides, and its steps.
-    pub(super) fn run_from(&self, start: usize) -> Option<(&'static str, &[Step])> {
-        let Some(number) = start.checked_sub(1) else {
-            return self.page.run.as_ref().map(|(name, steps)| (*name, &steps[..]));
-        };
-        let goal = &self.page.goals[number];
-        Some((goal.name, self.found[number].get_or_init(&goal.search).as_deref()?))
-    }
-
-    /// The path to the goal with this number, if the search finds a run.
-    pub(super) fn path_to(&self, goal: usize) -> Option<String> {
-        let is_served =
-            self.run_from(0).is_some_and(|(name, _)| name == self.page.goals[goal].name);
-        let start = if is_served { 0 } else { goal + 1 };
-        self.run_from(start).map(|_| self.path_from(start))
-    }
-
-    /// The run from this first state in the Explorer's notation: the number of each chosen action.
-    pub(super) fn path_from(&self, start: usize) -> String {
-        let mut path = start.to_string();
-        let mut place = self.init_states().remove(start);
-
-        while let Some(step) = self.next_of_run(&place) {
-            let choice = Choice::Take(step.clone());
-            let mut offered = Vec::new();
-            self.actions(&place, &mut offered);
-
-            let number = offered.iter().position(|it| *it == choice);
-            path += &format!("/{}", number.expect("the model has taken this step"));
-            place = self.next_state(&place, choice).expect("the model has taken this step");
+        RaftActors {
+            subject: Subject::of(&page.scenario, page.bug),
+            starts: starts.collect(),
+            found: found.collect(),
+            possible: Arc::default(),
+            page: Arc::new(page),
         }
-        path
     }
 
-    fn place(&self, position: Arc<dyn Position>, start: usize, progress: Option<usize>) -> Place {
-        let has_clocks = self.page.scenario.ticks > 0;
-        Place { fingerprint: position.fingerprint(), position, start, progress, has_clocks }
+    /// The number of the goal of the page's own run.
+    pub(super) fn own_goal(&self) -> Option<usize> {
+        let (name, _) = self.page.run.as_ref()?;
+        self.page.goals.iter().position(|goal| goal.name == *name)
     }
 
-    fn next_of_run(&self, place: &Place) -> Option<&Step> {
-        let (_, steps) = self.run_from(place.start)?;
-        steps.get(place.progress?)
+    /// Searches for the goal with this number, unless an earlier call has done so.
+    pub(super) fn finding(&self, goal: usize) -> &Finding {
+        self.found[goal].get_or_init(&self.page.goals[goal].search)
     }
 
-    fn possible_steps(&self, place: &Place) -> Vec<Step> {
+    /// The possible steps. Addresses count them, so their order does not depend on a hash table.
+    pub(super) fn offers(&self, place: &Place) -> Arc<[Step]> {
         let mut known = self.possible.lock().expect("no step has panicked");
         if known.len() >= REMEMBERED {
             known.clear();
         }
 
         let steps = known.entry((place.start, place.fingerprint)).or_insert_with(|| {
-            let mut steps = place.position.steps();
-            steps.retain(|step| place.position.after(step).is_some());
-            steps
+            let mut steps = Vec::from_iter(place.possible_steps());
+            steps.sort_by_cached_key(Step::key);
+            steps.into()
         });
         steps.clone()
     }
@@ -121,69 +101,61 @@ impl RaftActors {
 
 impl Model for RaftActors {
     type State = Place;
-    type Action = Choice;
+    type Action = Step;
 
     fn init_states(&self) -> Vec<Place> {
-        let of_goals = self.page.goals.iter().map(|goal| &goal.start);
-        let all = [&self.page.start].into_iter().chain(of_goals).enumerate();
-        all.map(|(start, position)| self.place(position.clone(), start, Some(0))).collect()
+        self.starts.clone()
     }
 
-    fn actions(&self, place: &Place, actions: &mut Vec<Choice>) {
-        match self.next_of_run(place) {
-            // The link loads a diagram for every action that is offered on its way. A state of a
-            // walk can have over a hundred.
-            Some(step) if self.page.scenario.is_sampled() => {
-                actions.extend([Choice::Take(step.clone()), Choice::Unfold]);
-            }
-            _ => actions.extend(self.possible_steps(place).into_iter().map(Choice::Take)),
-        }
+    fn actions(&self, place: &Place, actions: &mut Vec<Step>) {
+        actions.extend_from_slice(&self.offers(place));
     }
 
-    fn next_state(&self, place: &Place, choice: Choice) -> Option<Place> {
-        let Choice::Take(step) = choice else {
-            return Some(Place { progress: None, ..place.clone() });
-        };
+    fn next_state(&self, place: &Place, step: Step) -> Option<Place> {
+        let run = self.page.run.as_ref().map_or(&[][..], |(_, steps)| steps);
+        let progress = place.progress.filter(|it| run.get(*it) == Some(&step)).map(|it| it + 1);
 
-        let follows_run = self.next_of_run(place) == Some(&step);
-        let progress = if follows_run { place.progress.map(|steps| steps + 1) } else { None };
-        Some(self.place(place.position.after(&step)?, place.start, progress))
+        let position = place.position.after(&step)?;
+        Some(Place { fingerprint: position.fingerprint(), position, progress, ..*place })
     }
 
     fn within_boundary(&self, place: &Place) -> bool {
-        place.start == 0 && place.progress.is_some()
+        place.progress.is_some()
     }
 
     /// Only the property of the page's run. After one run, the Explorer would say that all others hold.
     fn properties(&self) -> Vec<Property<RaftActors>> {
         let condition: fn(&RaftActors, &Place) -> bool = |model, place| {
-            model.run_from(0).is_some_and(|(name, _)| place.position.satisfies(name))
+            model.page.run.as_ref().is_some_and(|(name, _)| place.position.satisfies(name))
         };
 
-        let served = self.run_from(0).map(|(name, _)| name);
+        let served = self.page.run.as_ref().map(|(name, _)| *name);
         let all = self.page.start.properties().into_iter();
         let listed = all.filter(|(_, name)| Some(*name) == served);
         listed.map(|(expectation, name)| Property { expectation, name, condition }).collect()
     }
 
-    fn format_action(&self, choice: &Choice) -> String {
-        match choice {
-            Choice::Take(step) => step.sentence(),
-            Choice::Unfold => "show all possible actions".into(),
-        }
+    fn format_action(&self, step: &Step) -> String {
+        step.sentence()
     }
 
     /// Without this text, the Explorer shows the state's `Debug`, as it always does for the first.
-    fn format_step(&self, _: &Place, _: Choice) -> Option<String> {
+    fn format_step(&self, _: &Place, _: Step) -> Option<String> {
         None
-    }
-
-    fn as_svg(&self, path: Path<Place, Choice>) -> Option<String> {
-        Some(picture(self, &path.into_vec()))
     }
 }
 
 impl Place {
+    /// In the model's own order.
+    pub(super) fn possible_steps(&self) -> impl Iterator<Item = Step> {
+        self.position.steps().into_iter().filter(|step| self.position.after(step).is_some())
+    }
+
+    /// Whether both are the same state of the model, on whichever path.
+    pub(super) fn is_like(&self, other: &Place) -> bool {
+        self.fingerprint == other.fingerprint
+    }
+
     fn key(&self) -> (u64, usize, Option<usize>) {
         (self.fingerprint, self.start, self.progress)
     }

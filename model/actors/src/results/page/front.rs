@@ -1,118 +1,156 @@
-//! Stands between the browser and Stateright's server. It adds a script and a style sheet to Stateright's
-//! page, and answers that script's own requests.
+//! Decides what answers a request. It adds a script and a style sheet to Stateright's page, and answers
+//! that script's own requests. Stateright's server answers the rest.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::thread;
-use std::time::{Duration, SystemTime};
+use std::net::SocketAddr;
+use std::time::SystemTime;
 
+use quorate_relay::{Route, Router};
+use quorate_testbed::server::narrate::joined;
 use serde_json::{Value, json};
 
-use super::Goal;
 use super::browsing::RaftActors;
+use super::opening::{Opened, Refusal, open};
+use super::picture::{outcome, picture};
+use super::trail::Trail;
+use super::{Finding, Goal, Step};
 
-/// The most bytes in a request with its headers, and the longest time to receive them.
-const MOST_REQUEST_BYTES: u64 = 64 << 10;
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// Stateright's links name only the numbers of actions. Without an icon, a browser logs an error.
+const PAGE_EDITS: [(&str, &str); 3] = [
+    ("'#/steps' + $data.path", "$data.address"),
+    ("'#/steps/' + p.discoveryPath", "'/'"),
+    (
+        "</head>",
+        "<link rel='icon' href='data:,'><script type='module' src='script/main.js'></script></head>",
+    ),
+];
 
 /// With this call, Stateright's script would open the first address itself.
 const FIRST_VIEW: &str = "window.onhashchange();";
 
+/// The modules of the page's own script, with their paths.
+const SCRIPTS: [(&str, &str); 5] = [
+    ("script/elements.js", include_str!("script/elements.js")),
+    ("script/main.js", include_str!("script/main.js")),
+    ("script/program.js", include_str!("script/program.js")),
+    ("script/runs.js", include_str!("script/runs.js")),
+    ("script/state.js", include_str!("script/state.js")),
+];
+
 pub(super) struct Front {
     model: RaftActors,
     stateright: SocketAddr,
-    /// Differs after each start of the program. An open page then knows that its states are outdated.
+    /// The options with which another `explore` listens where this one does.
+    flags: String,
+    /// Differs after each start of the program. An open page then loads itself again.
     instance: String,
 }
 
-impl Front {
-    pub(super) fn new(model: RaftActors, stateright: SocketAddr) -> Front {
-        let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        Front { model, stateright, instance: started.as_nanos().to_string() }
-    }
+impl Router for Front {
+    fn route<'a>(&'a self, target: &'a str) -> Route<'a> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let path = path.trim_start_matches('/');
+        if let Some(mut answer) = self.own_answer(path, query) {
+            answer["instance"] = self.instance.as_str().into();
+            return Route::Json(answer.to_string());
+        }
 
-    /// Answers requests until the process ends.
-    pub(super) fn serve(&self, listener: &TcpListener) {
-        thread::scope(|scope| {
-            // If a browser disconnects or sends an invalid request, its connection is simply closed.
-            for browser in listener.incoming().flatten() {
-                scope.spawn(move || self.answer(&browser));
-            }
-        });
-    }
+        if let Some((_, script)) = SCRIPTS.iter().find(|(name, _)| *name == path) {
+            return Route::File("text/javascript", script);
+        }
 
-    fn answer(&self, mut browser: &TcpStream) -> io::Result<()> {
-        let path = requested_path(browser)?;
-        let (status, kind, body) = match self.content(&path)? {
-            Some((kind, body)) => ("200 OK", kind, body),
-            None => (
-                "404 Not Found",
-                "text/plain",
-                "There is no such page. The Explorer is at /.".into(),
-            ),
+        let edit = |kind, edit: fn(&str) -> String| {
+            Route::Edit(self.stateright, path, kind, Box::new(edit))
         };
-
-        let length = body.len();
-        let answer = format!(
-            "HTTP/1.1 {status}\r\nContent-Type: {kind}; charset=utf-8\r\nContent-Length: {length}\r\n\
-             Cache-Control: no-store\r\nConnection: close\r\n\r\n{body}"
-        );
-        browser.write_all(answer.as_bytes())
-    }
-
-    /// The type and the text at this path, if there are any.
-    fn content(&self, path: &str) -> io::Result<Option<(&'static str, String)>> {
-        if let Some(json) = self.own_answer(path) {
-            return Ok(Some(("application/json", json.to_string())));
-        }
-
-        let Some(text) = request(self.stateright, "GET", path)? else { return Ok(None) };
-        Ok(Some(match path {
-            "/" => ("text/html", text),
-            "/app.css" => ("text/css", text + include_str!("page.css")),
-            "/app.js" => {
-                ("text/javascript", text.replace(FIRST_VIEW, "") + include_str!("page.js"))
+        match path {
+            "" => edit("text/html", |page| {
+                PAGE_EDITS.iter().fold(page.into(), |page, (old, new)| page.replace(old, new))
+            }),
+            "app.css" => edit("text/css", |sheet| sheet.to_owned() + include_str!("page.css")),
+            "app.js" => edit("text/javascript", |script| script.replace(FIRST_VIEW, "")),
+            _ if path.starts_with('.') || path.ends_with(".js") => {
+                Route::Relay(self.stateright, path)
             }
-            _ if path.ends_with(".js") => ("text/javascript", text),
-            _ => ("application/json", text),
-        }))
-    }
-
-    fn own_answer(&self, path: &str) -> Option<Value> {
-        let page = &self.model.page;
-        if path == "/.page" {
-            let row = |Goal { name, is_witness, is_listed, .. }: &Goal| json!({ "name": name, "is_witness": is_witness, "is_listed": is_listed });
-            return Some(json!({
-                "instance": self.instance,
-                "path": self.model.path_from(0),
-                "shows": page.run.as_ref().map(|(name, _)| name),
-                "goals": Vec::from_iter(page.goals.iter().map(row)),
-            }));
+            _ => Route::NotFound,
         }
-
-        let goal = path.strip_prefix("/.run/")?.parse().ok().filter(|it| *it < page.goals.len())?;
-        Some(json!({ "instance": self.instance, "path": self.model.path_to(goal) }))
     }
 }
 
-/// Reads a request, and returns its path without the query.
-fn requested_path(browser: &TcpStream) -> io::Result<String> {
-    browser.set_read_timeout(Some(TIMEOUT))?;
-    let mut lines = BufReader::new(browser.take(MOST_REQUEST_BYTES)).lines();
-    let first = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
-    while lines.next().transpose()?.is_some_and(|header| !header.is_empty()) {}
+impl Front {
+    pub(super) fn new(model: RaftActors, stateright: SocketAddr, flags: String) -> Front {
+        let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        Front { model, stateright, flags, instance: started.as_nanos().to_string() }
+    }
 
-    let path = first.split([' ', '?']).nth(1).ok_or(io::ErrorKind::InvalidData)?;
-    Ok(path.to_owned())
-}
+    /// Answers `.page`, `.run/GOAL` and `.view/WIDTH?ADDRESS`. The width is the diagram's, in pixels.
+    fn own_answer(&self, path: &str, query: &str) -> Option<Value> {
+        let (name, number) = path.split_once('/').unwrap_or((path, ""));
+        match (name, number.parse()) {
+            (".page", _) => Some(self.about()),
+            (".run", Ok(goal)) if goal < self.model.page.goals.len() => {
+                let finding = match self.model.finding(goal) {
+                    Finding::Run(_) => "run",
+                    Finding::NoRun => "none",
+                    Finding::GaveUp => "gave_up",
+                };
+                Some(json!({ "finding": finding }))
+            }
+            (".view", Ok(width)) => Some(match open(&self.model, query) {
+                Ok(opened) => self.view(&opened, width),
+                Err(Refusal { text, command }) => {
+                    json!({ "refusal": text, "command": command.map(|it| it + &self.flags) })
+                }
+            }),
+            _ => None,
+        }
+    }
 
-/// The body of the answer of Stateright's server. `None` if it has nothing at this path.
-pub(super) fn request(server: SocketAddr, method: &str, path: &str) -> io::Result<Option<String>> {
-    let mut stream = TcpStream::connect(server)?;
-    stream.write_all(format!("{method} {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    fn about(&self) -> Value {
+        let RaftActors { page, subject, .. } = &self.model;
+        let row = |Goal { name, is_witness, is_listed, .. }: &Goal| {
+            json!({
+                "name": name,
+                "is_witness": is_witness,
+                "is_listed": is_listed,
+                "address": subject.search(name),
+            })
+        };
+        json!({
+            "subject": subject.arguments().unwrap_or(page.scenario.name.into()),
+            "shows": page.run.as_ref().map(|(name, _)| name),
+            "goals": Vec::from_iter(page.goals.iter().map(row)),
+        })
+    }
 
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
-    Ok((head.split(' ').nth(1) == Some("200")).then(|| body.to_owned()))
+    fn view(&self, opened: &Opened, width: usize) -> Value {
+        let Opened { trail, selected, warning } = opened;
+        let shown = trail.up_to(*selected);
+
+        let sentences =
+            ["Start".to_owned()].into_iter().chain(trail.steps.iter().map(Step::sentence));
+        let rows = sentences.zip(trail.addresses(&self.model)).zip(&trail.places);
+        let rows = rows.map(|((sentence, address), place)| {
+            json!({ "sentence": sentence, "address": address, "is_same": place.is_like(shown.last()) })
+        });
+
+        json!({
+            "rows": Value::from_iter(rows),
+            "selected": selected,
+            "warning": warning,
+            "path": joined([shown.last().start].iter().chain(&shown.numbers), "/"),
+            "next": self.next_addresses(trail, &shown),
+            "outcome": outcome(&self.model.page, &shown),
+            "picture": picture(&self.model.page, &shown, width),
+            "text": format!("{:?}", shown.last()),
+        })
+    }
+
+    /// The address after each action of the shown state. The trail's own next step keeps the trail's rest.
+    fn next_addresses(&self, trail: &Trail, shown: &Trail) -> Vec<String> {
+        let selected = shown.steps.len();
+        let mut addresses = shown.next_addresses(&self.model);
+        if let Some(number) = trail.numbers.get(selected) {
+            addresses[*number] = trail.addresses(&self.model).swap_remove(selected + 1);
+        }
+        addresses
+    }
 }

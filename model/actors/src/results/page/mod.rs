@@ -1,22 +1,35 @@
 //! Serves a run, or a model from its start, in Stateright's own Explorer. Both programs use this page.
 
+mod address;
 mod browsing;
 mod front;
+mod opening;
 mod picture;
+mod trail;
 
+use std::error::Error;
 use std::io::{self, Write, stdout};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use quorate_relay::{avoid_ui_folder, choose, listen, permitted, relay, request, url};
 use stateright::actor::Id;
 use stateright::{Expectation, Model};
 
+use super::saved::saved_action;
 use super::{Steps, describe};
 use crate::{Action, Bug, Scenario, State};
 use browsing::RaftActors;
-use front::{Front, request};
+use front::Front;
+use trail::Trail;
+
+/// Where `explore` listens, unless the user chooses another address.
+pub const DEFAULT_ADDRESS: &str = "127.0.0.1:3000";
+
+/// The name of the scenario of the program `phantom-leader`.
+pub const PHANTOM: &str = "phantom";
 
 /// What the Explorer shows.
 pub struct Page {
@@ -40,15 +53,26 @@ pub struct Goal {
     pub name: &'static str,
     /// Otherwise it is a property.
     pub is_witness: bool,
-    /// Whether the scenario must reach this witness, or whether the page searches for this property unasked.
+    /// Whether the scenario must reach this witness, or whether this property may well be broken. If any
+    /// property is listed, the page searches for each listed goal unasked.
     pub is_listed: bool,
     /// The first state of the model in which its run is shown.
     pub start: Arc<dyn Position>,
-    /// Finds the run, and gives up after [`MOST_STATES`].
-    pub search: Box<dyn Fn() -> Option<Vec<Step>> + Send + Sync>,
+    /// Looks for the run. It may give up after [`MOST_STATES`].
+    pub search: Box<dyn Fn() -> Finding + Send + Sync>,
 }
 
-/// The page's search for one run visits so many states, or takes so many steps of walks.
+/// How the page's search for a goal has ended.
+pub enum Finding {
+    /// These steps lead to the goal.
+    Run(Vec<Step>),
+    /// The search has visited every state, or the walks have taken all their steps.
+    NoRun,
+    /// The search has stopped at a limit.
+    GaveUp,
+}
+
+/// The page's search for one run visits at least so many states, or takes so many steps of walks.
 pub const MOST_STATES: usize = 500_000;
 
 /// A state of a model. Behind this trait, Stateright's Explorer is compiled once for all models.
@@ -85,6 +109,19 @@ impl Step {
         }
     }
 
+    /// A text that stands for this step and for no other. Addresses depend on it, so it never changes.
+    fn key(&self) -> String {
+        match self {
+            Step::Cluster(action) => {
+                // With one of serde_json's features, fields keep the order of their insertion.
+                let mut saved = saved_action(action);
+                saved.sort_all_objects();
+                saved.to_string()
+            }
+            Step::Client(_, sentence) => sentence.clone(),
+        }
+    }
+
     /// The servers' action, unless this is a client's step.
     pub fn action(&self) -> Option<Action> {
         match self {
@@ -94,30 +131,45 @@ impl Step {
     }
 }
 
+/// An address on which the page will listen.
+pub struct Reserved {
+    listener: TcpListener,
+    allows_remote: bool,
+}
+
 /// Takes the address before the search, so that a wrong address fails at once.
-pub fn reserve(address: &str) -> Result<TcpListener, String> {
-    TcpListener::bind(address).map_err(|error| {
-        format!("Cannot listen on {address:?}: {error}. Choose another with --address HOST:PORT.")
-    })
+pub fn reserve(address: &str, allows_remote: bool) -> Result<Reserved, Box<dyn Error>> {
+    Ok(Reserved { listener: listen(permitted(address, allows_remote)?)?, allows_remote })
 }
 
 impl Page {
-    /// Prints the introduction and the link, and serves until the process ends.
-    pub fn serve(self, introduction: &str, reserved: TcpListener) -> io::Result<()> {
-        let address = reserved.local_addr()?;
-        let model = RaftActors::new(self);
-        let link = format!("http://{address}/#/steps/{}", model.path_from(0));
-        let front = Front::new(model.clone(), start_stateright(model)?);
+    /// Prints the introduction and the link, and serves until the process ends. This may change the
+    /// working directory.
+    pub fn serve(self, introduction: &str, reserved: Reserved) -> io::Result<()> {
+        let Reserved { listener, allows_remote } = reserved;
+        let address = listener.local_addr()?;
+        let mut flags = String::new();
+        if address.to_string() != DEFAULT_ADDRESS {
+            flags += &format!(" --address {address}");
+        }
+        if allows_remote {
+            flags += " --allow-remote";
+        }
 
-        writeln!(stdout(), "{introduction}\n{link}\nPress Ctrl-C to stop.")?;
-        front.serve(&reserved);
+        let model = RaftActors::new(self);
+        let end = Trail::own(&model).addresses(&model).pop().expect("a trail has a state");
+        let front = Front::new(model.clone(), start_stateright(model)?, flags);
+
+        writeln!(stdout(), "{introduction}\n{}{end}\nPress Ctrl-C to stop.", url(address))?;
+        relay(&listener, &front, allows_remote);
         Ok(())
     }
 }
 
 /// Starts Stateright's server on a free port of this machine, and waits until it answers.
 fn start_stateright(model: RaftActors) -> io::Result<SocketAddr> {
-    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    avoid_ui_folder()?;
+    let address = choose("127.0.0.1:0", false).map_err(io::Error::other)?;
     let has_run = model.page.run.is_some();
     let server = thread::spawn(move || drop(model.checker().serve(address)));
 
@@ -133,8 +185,8 @@ fn start_stateright(model: RaftActors) -> io::Result<SocketAddr> {
 /// Whether the server answers. The Explorer lists a run only after its own search has followed it.
 fn is_ready(address: SocketAddr, has_run: bool) -> io::Result<bool> {
     if has_run {
-        request(address, "POST", "/.runtocompletion")?;
+        request(address, "POST", ".runtocompletion")?;
     }
-    let status = request(address, "GET", "/.status")?.unwrap_or_default();
+    let status = request(address, "GET", ".status")?;
     Ok(!has_run || status.contains(r#""done":true"#))
 }

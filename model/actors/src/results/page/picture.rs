@@ -1,41 +1,47 @@
-//! The HTML above a state: the planted bug, the verdict on this state, the diagram and the bounds.
+//! What the page says above a state: the step's outcome, the bug, the verdict, the diagram and the bounds.
 
 use stateright::Expectation;
 
-use super::browsing::{Choice, Place, RaftActors};
-use super::{MOST_STATES, Page, Position};
-use crate::Bug;
+use super::trail::Trail;
+use super::{Page, Position};
 use crate::results::commands::command_for_harm;
 use crate::results::diagram::diagram_of_steps;
-use crate::results::labels::background;
+use crate::results::labels::{background, in_flight};
 use crate::results::rejections::broken_rules;
 use crate::results::story::words;
-use crate::results::{DEFAULT_SEED, Steps, grouped};
+use crate::results::{DEFAULT_SEED, Steps, line, news};
+use crate::{Bug, servers_of};
 
-const INVITATION: &str = "Click an action on the left to take a step. The page checks only the \
+const INVITATION: &str = "Click one of the next actions to take a step. The page checks only the \
     states that you visit. To check more, run the command without <code>explore</code>.";
 
-type Choices = [(Place, Option<Choice>)];
+/// What the trail's last step has done, as lines of plain text.
+pub(super) fn outcome(page: &Page, trail: &Trail) -> Vec<String> {
+    let [.., before, after] = &trail.places[..] else { return Vec::new() };
+    let (before, after) = (before.position.cluster(), after.position.cluster());
 
-pub(super) fn picture(model: &RaftActors, path: &Choices) -> String {
-    let page = &*model.page;
-    let Place { position: last, start, .. } = &path[path.len() - 1].0;
-    let last = &**last;
-    let mut run = Vec::new();
-    let mut steps = Vec::new();
-    for (place, choice) in path {
-        if let Some(Choice::Take(step)) = choice {
-            run.push((place.position.cluster(), step.action()));
-            steps.push(step.clone());
+    let mut lines = Vec::new();
+    for (old, new) in servers_of(&before).zip(servers_of(&after)) {
+        if old.now != new.now {
+            lines.push(format!("{:?}'s clock shows {}", new.node.id(), new.now));
         }
     }
-    run.push((last.cluster(), None));
+    if let [first, rest @ ..] = &news(&page.scenario, &before, &after)[..] {
+        lines.extend(line(first, rest).lines().map(str::to_owned));
+    }
 
-    // The Explorer draws all first states at once, and that must not start their searches.
-    let goal = match start.checked_sub(1) {
-        Some(number) => Some(page.goals[number].name),
-        None => model.run_from(0).map(|(name, _)| name),
-    };
+    let earlier = in_flight(&before);
+    lines.extend(in_flight(&after).into_iter().filter(|it| !earlier.contains(it)));
+    lines
+}
+
+/// `width` is the room for the diagram, in pixels.
+pub(super) fn picture(page: &Page, trail: &Trail, width: usize) -> String {
+    let Trail { goal, places, steps, .. } = trail;
+    let (goal, last) = (*goal, &*trail.last().position);
+    let actions = steps.iter().map(|step| step.action()).chain([None]);
+    let run = Vec::from_iter(places.iter().map(|it| it.position.cluster()).zip(actions));
+
     let broken = broken_property(goal, last);
     let mut verdict = match broken {
         Some(name) => {
@@ -63,31 +69,18 @@ pub(super) fn picture(model: &RaftActors, path: &Choices) -> String {
         verdict += &format!("<br>To look for harm, run <code>{command}</code>");
     }
 
-    let mut html = style(path);
-    html += &format!(
-        "<div id='story' style='font: 14px/1.35 sans-serif; margin: 4px 8px'><b>{}</b> {}<br>\
-         {verdict}</div>",
-        planted(page.bug),
-        page.bug.about()
-    );
-    html += &diagram_of_steps(&page.scenario, &run, &steps, broken);
-    html += &format!("<div style='font: 12px sans-serif; margin: 4px 8px'>{}</div>", limits(page));
-    html
+    let bug = format!("<b>{}</b> {}", planted(page.bug), page.bug.about());
+    let diagram = diagram_of_steps(&page.scenario, &run, steps, broken, width);
+    format!(
+        "<div id='story'>{bug}<br>{verdict}</div>{diagram}<div id='bounds'>{}</div>",
+        limits(page)
+    )
 }
 
 /// Each state shows the bounds, because they decide which actions it offers.
 fn limits(page: &Page) -> String {
-    let mut text = String::new();
-    if page.run.is_some() {
-        text += "Stateright's counts and its property on the left cover only the run that the \
-                 program's link opens.<br>";
-    }
-
-    let most = grouped(MOST_STATES);
-    text += &format!("The page's search for another run gives up after {most} states.<br>");
-
     let bounds = escaped(&page.scenario.to_string());
-    text + &format!("The page offers only the actions within the bounds of the scenario {bounds}")
+    format!("The page offers only the actions within the bounds of the scenario {bounds}")
 }
 
 fn shows_witness(position: &dyn Position, name: &'static str) -> bool {
@@ -128,14 +121,4 @@ fn unharmed(page: &Page, run: &Steps) -> String {
         text += " The page checks only the states that you visit.";
     }
     text
-}
-
-/// "Show all possible actions" is no step, so it gets no number in the list of actions.
-fn style(path: &Choices) -> String {
-    let unfolded = path.iter().position(|(_, choice)| *choice == Some(Choice::Unfold));
-    let Some(index) = unfolded else { return String::new() };
-
-    // Two rows stand before the first step.
-    let row = format!(".path-list li:nth-child({})", index + 3);
-    format!("<style>{row} {{ counter-increment: none }} {row}::marker {{ content: '' }}</style>")
 }

@@ -8,7 +8,7 @@ use crate::actor::node_id;
 use crate::{Action, Group, Msg, Timer};
 
 /// The value that stands for this action, and for no other.
-pub(super) fn saved_action(action: &Action) -> Value {
+pub(in crate::results) fn saved_action(action: &Action) -> Value {
     match action {
         ActorModelAction::Deliver { src, dst, msg } => json!({ "deliver": sent(*src, *dst, msg) }),
         ActorModelAction::Drop(Envelope { src, dst, msg }) => {

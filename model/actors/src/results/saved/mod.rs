@@ -7,6 +7,7 @@ mod actions;
 mod export;
 mod import;
 
+pub(super) use actions::saved_action;
 pub use export::export;
 pub use import::{SavedActorRun, SavedRunError};
 
