@@ -14,6 +14,8 @@ use thirtyfour::prelude::*;
 use thirtyfour::{ChromiumLikeCapabilities, LoggingPrefsLogLevel};
 use tokio::sync::{Mutex, MutexGuard};
 
+use crate::switch::is_broken_by_a_switch;
+
 /// Much longer than any step takes, even on a slow machine. This limit only turns a hang into a failure.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -39,6 +41,7 @@ static ALONE: Mutex<()> = Mutex::const_new(());
 /// A page in a browser.
 pub struct Page {
     driver: WebDriver,
+    allowed: Mutex<Vec<&'static str>>,
     _chromedriver: Chromedriver,
     _alone: MutexGuard<'static, ()>,
 }
@@ -100,7 +103,8 @@ impl Page {
         let driver = WebDriver::new(format!("http://127.0.0.1:{port}"), wishes).await;
         let driver = driver.expect("the browser starts");
         driver.set_script_timeout(PATIENCE).await.expect("the timeout can be set");
-        let page = Page { driver, _chromedriver: chromedriver, _alone: alone };
+        let page =
+            Page { driver, allowed: Mutex::default(), _chromedriver: chromedriver, _alone: alone };
         page.size(1400, 900).await;
         Some(page)
     }
@@ -134,7 +138,9 @@ impl Page {
     pub async fn until(&self, condition: &str) {
         let start = Instant::now();
         while self.evaluate(condition).await != Value::Bool(true) {
-            assert!(start.elapsed() < PATIENCE, "never: {condition}");
+            if start.elapsed() > PATIENCE {
+                panic!("never: {condition}. The console has: {:?}", self.complaints().await);
+            }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -228,6 +234,11 @@ impl Page {
         bad.map(|entry| entry.message).collect()
     }
 
+    /// Lets [`Page::close`] accept the lines of the console with these words, for a failure that the test causes.
+    pub async fn allow_in_console(&self, words: &'static str) {
+        self.allowed.lock().await.push(words);
+    }
+
     /// The accessibility rules that the page breaks according to axe, with the elements.
     pub async fn violations(&self, axe: &str) -> Vec<String> {
         let script = format!(
@@ -244,8 +255,14 @@ impl Page {
         self.driver.screenshot(file).await.expect("the screenshot can be taken");
     }
 
-    /// Closes the browser.
+    /// Closes the browser, and asserts that its console has no error and no warning. A request that a
+    /// [`Switch`](crate::Switch) has broken off does not count.
     pub async fn close(self) {
+        let mut complaints = self.complaints().await;
+        let allowed = self.allowed.lock().await.clone();
+        complaints.retain(|it| !is_broken_by_a_switch(it));
+        complaints.retain(|it| !allowed.iter().any(|words| it.contains(words)));
+        assert_eq!(complaints, Vec::<String>::new(), "the browser's console");
         self.driver.clone().quit().await.expect("the browser can be closed");
     }
 }

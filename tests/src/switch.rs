@@ -5,6 +5,17 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+/// The address of each switch of this process.
+static SWITCHES: Mutex<Vec<SocketAddr>> = Mutex::new(Vec::new());
+
+/// Whether this line of a browser's console is about a request to a switch that got no reply.
+#[cfg(unix)]
+pub(crate) fn is_broken_by_a_switch(complaint: &str) -> bool {
+    let switches = SWITCHES.lock().expect("no thread panics with this lock");
+    complaint.contains("Failed to load resource: net::ERR_")
+        && switches.iter().any(|address| complaint.starts_with(&format!("http://{address}/")))
+}
+
 /// Passes each connection on to the present server.
 pub struct Switch {
     /// The address for the browser.
@@ -22,6 +33,7 @@ impl Switch {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("the listener has an address");
         let server = Arc::new(Mutex::new(Some(first)));
+        SWITCHES.lock().expect("no thread panics with this lock").push(address);
 
         let present = Arc::clone(&server);
         thread::spawn(move || {

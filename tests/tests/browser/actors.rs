@@ -1,71 +1,20 @@
 //! A counterexample of the plain actor model, in Stateright's own Explorer.
 
-use std::io::{BufRead, BufReader};
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::LazyLock;
+use std::path::Path;
 
-use quorate_test_support::cargo::actors_program;
-use quorate_tests::{Page, Switch};
+use quorate_tests::Page;
 
-const NEXT_ACTIONS: &str = "nav ul:last-of-type";
-
-static PROGRAM: LazyLock<PathBuf> = LazyLock::new(actors_program);
-
-/// The program, which ends with the test.
-struct ActorExplorer {
-    program: Child,
-    address: SocketAddr,
-    /// The hash of the link that it has printed.
-    hash: String,
-}
-
-impl ActorExplorer {
-    fn start(name: &str, arguments: &str) -> ActorExplorer {
-        let mut command = Command::new(PROGRAM.with_file_name(name));
-        command.args(["explore", "--address", "127.0.0.1:0"]).args(arguments.split(' '));
-        let mut program = command.stdout(Stdio::piped()).spawn().expect("the program starts");
-
-        let lines = BufReader::new(program.stdout.as_mut().expect("a pipe")).lines();
-        let link = lines.map_while(Result::ok).find(|line| line.starts_with("http://"));
-        let link = link.expect("a link").replace("http://", "");
-        let (address, hash) = link.split_once('/').expect("a link has a path");
-        ActorExplorer { program, address: address.parse().expect(address), hash: hash.to_owned() }
-    }
-
-    fn link(&self) -> String {
-        format!("http://{}/{}", self.address, self.hash)
-    }
-}
-
-impl Drop for ActorExplorer {
-    fn drop(&mut self) {
-        let _ = self.program.kill().and_then(|()| self.program.wait());
-    }
-}
-
-async fn shows(page: &Page, text: &str) {
-    page.until(&format!("document.body.innerText.includes({text:?})")).await;
-}
+use super::actor_explorer::{
+    ACTORS, ActorExplorer, PHANTOM, click, end_of_searches, hash, is_shown, shows, take,
+};
 
 /// Opens the link that the program prints for this bug.
 async fn explore(page: &Page, bug: &str, property: &str) -> ActorExplorer {
-    let program = ActorExplorer::start("quorate-actors", &format!("{bug} {property}"));
+    let program = ActorExplorer::start(ACTORS, &format!("{bug} {property}"));
     page.visit(&program.link()).await;
     shows(page, &format!("Counterexample found: Always {property}")).await;
     shows(page, &format!("{property}: false here")).await;
     program
-}
-
-/// Clicks on this action, and waits for the next state.
-async fn take(page: &Page, action: &str) {
-    let actions = page.text(NEXT_ACTIONS).await;
-    let mut rows = actions.lines().map(str::trim).filter(|it| !it.is_empty());
-    let row = rows.position(|it| it == action).expect("the action is offered");
-    let before = page.evaluate("app.selectedStep().path").await;
-    page.click(&format!("{NEXT_ACTIONS} li:nth-child({}) a", row + 1)).await;
-    page.until(&format!("app.selectedStep().path !== {before}")).await;
 }
 
 async fn count(page: &Page, selector: &str) -> serde_json::Value {
@@ -77,7 +26,10 @@ async fn the_bug_its_cause_and_the_whole_diagram_show_without_scrolling() {
     let Some(page) = Page::open().await else { return };
     page.size(1280, 800).await;
     let _program = explore(&page, "NoJointConsensus", "ElectionSafety").await;
-    assert_eq!(page.evaluate("document.title").await, "Stateright Explorer");
+    assert_eq!(
+        page.evaluate("document.title").await,
+        "five NoJointConsensus · Stateright Explorer"
+    );
     let deliveries = page.text(".path-list").await.matches("receives").count();
     assert!(deliveries >= 4, "two elections need more than {deliveries} messages");
     assert_eq!(count(&page, "svg .svg-event-line").await, deliveries);
@@ -97,16 +49,12 @@ async fn the_bug_its_cause_and_the_whole_diagram_show_without_scrolling() {
 async fn off_the_run_the_page_offers_no_search_and_never_shows_that_safety_holds() {
     let Some(page) = Page::open().await else { return };
     let _program = explore(&page, "LongLease", "LeaseExclusive").await;
-    page.click(".path-list li:nth-child(2) a").await;
-    page.until("app.selectedStep().path === '/0'").await;
+    click(&page, "#taken", "Start").await;
     take(&page, "n2 crashes and restarts").await;
 
-    // Stateright's box "Current state?" adds the list that would say so.
-    page.evaluate("(app.showCurrentStateProperties(true), 0)").await;
-    assert!(page.text("nav").await.contains("Safety holds"));
-    for text in ["Safety holds", "Run to completion"] {
-        let is_shown = page.evaluate(&format!("document.body.innerText.includes({text:?})")).await;
-        assert_eq!(is_shown, false, "{text}");
+    // "States: 23" would read as the size of the search.
+    for text in ["Safety holds", "Run to completion", "Current state?", "States:", "Pre-init"] {
+        assert!(!is_shown(&page, text).await, "{text}");
     }
     page.close().await;
 }
@@ -115,99 +63,132 @@ async fn off_the_run_the_page_offers_no_search_and_never_shows_that_safety_holds
 async fn no_click_leaves_the_bounds_of_the_clocks() {
     let Some(page) = Page::open().await else { return };
     let _program = explore(&page, "LongLease", "LeaseExclusive").await;
-    page.click(".path-list li:nth-child(2) a").await;
-    page.until("app.selectedStep().path === '/0'").await;
+    click(&page, "#taken", "Start").await;
     let ticks = ["n0's clock ticks", "n1's clock ticks", "n2's clock ticks"];
     for _ in 0..4 {
         for (server, tick) in ticks.iter().enumerate() {
-            let actions = page.text(NEXT_ACTIONS).await;
+            let actions = page.text("#next").await;
             let offered = Vec::from_iter(ticks.into_iter().filter(|it| actions.contains(it)));
             assert_eq!(offered, ticks[server..], "a clock that is ahead waits for the others");
             take(&page, tick).await;
         }
     }
-    assert!(!page.text(NEXT_ACTIONS).await.contains("ticks"), "the scenario has four ticks");
+    assert!(!page.text("#next").await.contains("ticks"), "the scenario has four ticks");
     page.close().await;
 }
 
 #[tokio::test]
-async fn each_run_has_a_link_and_each_failure_a_message() {
+async fn a_step_and_its_result_stay_in_view_at_each_width() {
     let Some(page) = Page::open().await else { return };
-    let program = ActorExplorer::start("quorate-actors", "LongLease");
-    let switch = Switch::to(program.address);
-    page.visit(&format!("http://{}/{}", switch.address, program.hash)).await;
-    page.says_nothing().await;
+    let program = ActorExplorer::start(ACTORS, "LongLease");
+    let pane = "document.querySelector('.main-flex-right')";
 
-    the_explanation_is_in_view(&page).await;
-    the_links_lead_to_their_runs(&page).await;
-    wrong_addresses_say_so(&page, &program.hash).await;
+    for width in [380, 900, 1400] {
+        page.size(width, 700).await;
+        page.visit(&program.link()).await;
+        assert!(page.has_in_view("#story").await, "at {width}");
+        let fits = format!(
+            "document.documentElement.scrollWidth <= innerWidth && {pane}.scrollWidth <= {pane}.clientWidth"
+        );
+        assert_eq!(page.evaluate(&fits).await, true, "at {width}");
 
-    switch.set(None);
-    page.evaluate("document.querySelector('.path-list li:nth-child(3) a').click()").await;
-    page.says("The program does not answer").await;
+        let scale =
+            "((it) => it.clientWidth / it.viewBox.baseVal.width)(document.querySelector('svg'))";
+        assert!(page.evaluate(scale).await.as_f64() > Some(0.85), "at {width}");
 
-    let phantom = ActorExplorer::start("phantom-leader", "LongLease");
-    switch.set(Some(phantom.address));
-    page.follow(&phantom.hash).await;
-    page.says("The program was started again").await;
-    assert!(!page.text("#story").await.contains("Linearizable"));
-
-    page.click("#message a").await;
-    the_phantom_leader_shows_its_stale_read(&page).await;
+        // A step does not scroll to the top. The browser makes up for a step's longer or shorter text.
+        page.evaluate(&format!("{pane}.scrollTop = 120")).await;
+        page.click("#earlier").await;
+        shows(&page, "Step 20 of 21").await;
+        page.ready().await;
+        let moved = page.evaluate(&format!("Math.abs({pane}.scrollTop - 120)")).await;
+        assert!(moved.as_f64().is_some_and(|it| it < 60.0), "{moved} at {width}");
+        for part in ["#step", "#outcome div", "#next li"] {
+            assert!(page.has_in_view(part).await, "{part} at {width}");
+        }
+        let selected = "document.querySelector('.is-selected-state').getClientRects()[0]";
+        let at_selected = format!("document.elementFromPoint({selected}.x + 4, {selected}.y + 4)");
+        assert_eq!(
+            page.evaluate(&format!("{at_selected}.className")).await,
+            "font-code is-selected-state"
+        );
+    }
     page.close().await;
 }
 
-async fn the_explanation_is_in_view(page: &Page) {
-    for width in [400, 900, 1400] {
-        page.size(width, 800).await;
-        assert!(page.has_in_view("#story").await, "at {width}");
-        assert_eq!(page.evaluate("document.documentElement.scrollWidth <= innerWidth").await, true);
-    }
+#[tokio::test]
+async fn quick_presses_add_up() {
+    let Some(page) = Page::open().await else { return };
+    let _program = explore(&page, "LongLease", "LeaseExclusive").await;
+    page.press("kkkkkkkjj").await;
+    assert!(hash(&page).await.contains("&step=16&"));
+    shows(&page, "Step 16 of 21").await;
+
+    page.press("k".repeat(20)).await;
+    shows(&page, "Step 0 of 21").await;
+    page.ready().await;
+    page.says_nothing().await;
+    page.close().await;
 }
 
-async fn the_links_lead_to_their_runs(page: &Page) {
-    page.until("document.querySelector('#broken [href$=NoStaleRead]') !== null").await;
-    let broken = "[...document.querySelectorAll('#broken a')].map((it) => it.textContent).join()";
-    assert_eq!(page.evaluate(broken).await.as_str().map(|it| it.contains("Election")), Some(false));
-    page.follow("#/run/NoStaleRead").await;
-    assert!(page.text("#story").await.contains("NoStaleRead is broken"));
+#[tokio::test]
+async fn the_page_links_to_the_runs_that_exist_with_its_bug() {
+    let Some(page) = Page::open().await else { return };
+    let program = ActorExplorer::start(ACTORS, "remove NoJointConsensus");
+    page.visit(&program.link()).await;
+    end_of_searches(&page).await;
+
+    // Without joint consensus, no configuration is joint.
+    assert!(page.text("#unreached").await.contains("WhileJoint"));
+    assert_eq!(count(&page, "#unreached a").await, 0);
+    assert!(!page.text("#witnesses").await.contains("WhileJoint"));
+
+    click(&page, "#broken", "StateMachineSafety").await;
+    shows(&page, "StateMachineSafety is broken").await;
 
     let witness = page.text("#witnesses a").await;
-    page.evaluate("document.querySelector('#witnesses a').click()").await;
-    shows(page, &format!("This state shows {witness}. At the end of this run, ")).await;
-
-    // No key and no address leads to Stateright's "Pre-init", which is no state.
-    page.follow("#/steps/0?offset=1").await;
-    let text = page.evaluate("document.body.innerText").await.to_string();
-    assert!(text.contains("n0 Leader") && !text.contains("Pre-init"), "{text}");
-    assert!(!text.contains("Safety holds"), "{text}");
+    click(&page, "#witnesses", &witness).await;
+    shows(&page, &format!("This state shows {witness}. At the end of this run, ")).await;
+    page.close().await;
 }
 
-async fn wrong_addresses_say_so(page: &Page, whole: &str) {
-    for (hash, words) in [
-        (&whole[..whole.len() - 2], "only the beginning of the run's link"),
-        ("#/steps/0/999", "wrong, or belongs to another scenario"),
-        ("#/ste", "wrong or incomplete"),
-        ("#/run/Nothing", "no property or witness \"Nothing\""),
-        ("#/run/ElectionSafety", "no run to ElectionSafety"),
-    ] {
-        page.follow(hash).await;
-        page.says(words).await;
+#[tokio::test]
+async fn each_link_of_a_symbolic_scenario_works_or_says_that_the_search_gave_up() {
+    let Some(page) = Page::open().await else { return };
+    let program = ActorExplorer::start(ACTORS, "everything-012-to-0 VotesTwice");
+    page.visit(&program.link()).await;
+    end_of_searches(&page).await;
+
+    let goals = ["ElectionSafety", "CommitSurvives", "StateMachineSafety", "ChangeCompleted"];
+    for goal in goals {
+        let gave_up = format!("document.querySelector('#undecided [href*={goal}]') !== null");
+        let gave_up = page.evaluate(&gave_up).await == true;
+        click(&page, "#runs", goal).await;
+
+        if gave_up {
+            page.says(&format!("gave up before it found a run to {goal}")).await;
+            click(&page, "#message", "Go back").await;
+        } else {
+            page.says_nothing().await;
+            assert!(page.text("#story").await.contains(goal));
+        }
     }
-    page.follow(whole).await;
-    page.says_nothing().await;
+    page.close().await;
 }
 
-async fn the_phantom_leader_shows_its_stale_read(page: &Page) {
-    page.until("document.querySelector('#story')?.textContent.includes('Linearizable is broken')")
-        .await;
-    page.says_nothing().await;
+#[tokio::test]
+async fn the_phantom_leader_shows_its_stale_read() {
+    let Some(page) = Page::open().await else { return };
+    let program = ActorExplorer::start(PHANTOM, "LongLease");
+    page.visit(&program.link()).await;
+    shows(&page, "Linearizable is broken").await;
     assert!(page.text(".path-list").await.contains("the client reads '-'"));
-    assert!(count(page, "svg .lease").await.as_u64() > Some(0));
-    the_explanation_is_in_view(page).await;
+    assert!(count(&page, "svg .lease").await.as_u64() > Some(0));
 
-    page.follow("#/run/ReadAnswered").await;
-    assert!(page.text("#story").await.contains("This state shows ReadAnswered"));
+    end_of_searches(&page).await;
+    click(&page, "#witnesses", "ReadAnswered").await;
+    shows(&page, "This state shows ReadAnswered").await;
+    page.close().await;
 }
 
 #[tokio::test]
@@ -216,6 +197,7 @@ async fn screenshots() {
     let page = Page::open().await.expect("a browser is installed");
     page.size(1200, 740).await;
     let _program = explore(&page, "NoJointConsensus", "ElectionSafety").await;
+    end_of_searches(&page).await;
     page.picture(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/actors.png")).await;
     page.close().await;
 }

@@ -86,6 +86,7 @@ async fn another_host_name_works_only_with_allow_remote() {
             page.says_nothing().await;
         } else {
             assert!(page.text("body").await.contains("--allow-remote"));
+            page.allow_in_console("status of 403").await;
         }
     }
     page.close().await;

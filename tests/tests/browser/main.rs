@@ -7,6 +7,9 @@
 #![cfg(unix)]
 #![allow(missing_docs)]
 
+mod actor_addresses;
+mod actor_commands;
+mod actor_explorer;
 mod actors;
 mod failures;
 mod first_screen;

@@ -46,6 +46,7 @@ async fn links_and_failures_never_mislead() {
     page.says_nothing().await;
     page.go(&format!("http://remote.localhost:{}/", page.at.port())).await;
     assert!(page.text("body").await.contains("--allow-remote"));
+    page.allow_in_console("status of 403").await;
     page.close().await;
 }
 
@@ -66,6 +67,7 @@ async fn the_address_follows_the_time(page: &Page) -> String {
 }
 
 async fn a_cut_link_says_so(page: &Page, link: &str) {
+    page.allow_in_console("break/HalfIs.json").await;
     let before = |part: &str| link.find(part).expect(part);
     for end in [before("&") - 1, before("&seed"), before("&run"), before("&t=") - 3, link.len() - 1]
     {
@@ -93,6 +95,7 @@ async fn a_link_to_a_claim_ends_the_search(page: &Page) {
 }
 
 async fn a_stopped_lab_keeps_its_run(page: &Page) {
+    page.allow_in_console(STOPPED).await;
     let run = told("pre-vote");
     let fell = run.lanes[0].notes.iter().find(|note| note.text.contains("n0 has to step down"));
     show(page, fell.expect("the note exists").at).await;

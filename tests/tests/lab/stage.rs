@@ -230,6 +230,7 @@ async fn a_link_shows_everyone_the_same_run() {
     assert_eq!(page.evaluate("document.getElementById('message').hidden").await, true);
     page.visit(&hash.replace("run=", "run=0")).await;
     assert!(page.text("#message").await.contains("another version of Quorate"));
+    page.allow_in_console("run?scene=nowhere").await;
     page.visit("#scene=nowhere").await;
     assert!(page.text("#message").await.contains("There is no scene \"nowhere\""));
     page.close().await;
