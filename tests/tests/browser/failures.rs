@@ -26,6 +26,8 @@ async fn a_cut_link_a_stopped_program_and_another_model_never_mislead() {
     let first = counterexample(Mutation::HalfIsAQuorum);
     let second = two_halves();
     let switch = Switch::to(first.address);
+    // Stateright's own script throws at a step that does not exist.
+    page.allow_in_console("reading 'fetchNextSteps'").await;
     page.size(900, 500).await;
     page.visit(&format!("http://{}/{}", switch.address, hash(&first))).await;
 
