@@ -26,6 +26,8 @@ async fn a_cut_link_a_stopped_program_and_another_model_never_mislead() {
     let first = counterexample(Mutation::HalfIsAQuorum);
     let second = two_halves();
     let switch = Switch::to(first.address);
+    // Stateright's own script throws at a step that does not exist.
+    page.allow_in_console("reading 'fetchNextSteps'").await;
     page.size(900, 500).await;
     page.visit(&format!("http://{}/{}", switch.address, hash(&first))).await;
 
@@ -86,6 +88,7 @@ async fn another_host_name_works_only_with_allow_remote() {
             page.says_nothing().await;
         } else {
             assert!(page.text("body").await.contains("--allow-remote"));
+            page.allow_in_console("status of 403").await;
         }
     }
     page.close().await;
