@@ -13,7 +13,13 @@ fn parse(line: &str) -> (String, u64) {
 }
 
 fn released() -> Counts {
-    include_str!("fixtures/548223e5/state-counts.txt").lines().map(parse).collect()
+    let mut counts: Counts =
+        include_str!("fixtures/548223e5/state-counts.txt").lines().map(parse).collect();
+    assert_eq!(counts.len(), 298);
+
+    // A search on any network covers these, so they run only by name, and have no record.
+    counts.retain(|name, _| !["actors blackout", "actors twice"].contains(&name.as_str()));
+    counts
 }
 
 /// What today's records say. Other tests compare those with the searches.
@@ -40,7 +46,6 @@ fn recorded() -> Counts {
 #[test]
 fn each_check_of_release_16_has_a_recorded_count() {
     let (released, recorded) = (released(), recorded());
-    assert_eq!(released.len(), 298);
     let missing = Vec::from_iter(released.keys().filter(|name| !recorded.contains_key(*name)));
     assert!(missing.is_empty(), "{missing:?}");
 }

@@ -83,7 +83,7 @@ fn everything_five_passes() {
 #[test]
 #[ignore = "slow: .ci/long actor-symbolic"]
 fn each_further_feature_passes_and_catches_its_bug() {
-    for (name, _) in symbolic_families().filter(|(name, _)| !LARGEST.contains(name)) {
+    for (name, _) in symbolic_families().filter(|(name, all)| all[0].is_per_link && !LARGEST.contains(name)) {
         check_family(name);
     }
 
@@ -101,7 +101,7 @@ fn each_further_feature_passes_and_catches_its_bug() {
 }
 
 #[test]
-fn the_default_check_has_both_families_unless_it_says_why_not() {
+fn the_default_check_has_any_network_unless_it_says_why_not() {
     const NOTE: &str = "This check leaves out the symbolic searches, because";
     let has_users_record = !slow_conditions(&model(named(SMALL), Bug::None)).is_empty();
 
@@ -112,7 +112,7 @@ fn the_default_check_has_both_families_unless_it_says_why_not() {
         let (_, report) = json(&arguments);
         let searches = report["scenarios"].as_array().expect("a list");
 
-        for name in ["everything-012-to-0", "everything-lease-012-to-01"] {
+        for name in ["any-network-012-to-0", "any-network-third", "any-network-lease"] {
             assert_ne!(searches.iter().any(|it| it["name"] == name), is_left_out, "{flags}");
         }
         assert_eq!(run(&arguments).1.contains(NOTE), is_left_out, "{flags}");

@@ -74,6 +74,21 @@ pub(super) const MISLED: Scenario = Scenario {
     ..FAILOVER
 };
 
+/// A leader with a lease follows one without. A follower's promise must then last, whatever it believes.
+pub(super) const RELET: Scenario = Scenario {
+    name: "relet",
+    witnesses: &["WinsEarly", "RivalDuringLease", "ThirdTermLed"],
+    max_term: Term(3),
+    crashes: Some(0),
+    other_params: Some((group(&[0]), FAILOVER.params)),
+    ticks: 1,
+    may_campaign: Some(group(&[1, 2])),
+    max_candidates: Some(1),
+    last_sending_term: Some(Term(2)),
+    is_lossy: false,
+    ..MISLED
+};
+
 /// Three voters become one, and a command arrives. The leader has room for only one uncommitted command,
 /// and for one unacknowledged request with entries to each follower.
 pub(super) const NARROW: Scenario = Scenario {
