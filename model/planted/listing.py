@@ -1,4 +1,4 @@
-"""Reads the lists of this folder: bugs.txt, actors.txt and survivors.txt."""
+"""Reads the lists of this folder: bugs.txt, actors.txt, stalls.txt and survivors.txt."""
 
 import re
 import sys

@@ -6,3 +6,4 @@ mod disturbance;
 mod leases;
 mod recovery;
 mod shrinking;
+mod stalls;

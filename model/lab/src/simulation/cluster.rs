@@ -33,6 +33,8 @@ pub struct SimulatedCluster {
     pub(crate) exposed: Vec<usize>,
     /// The leader that must stay leader, and its term.
     pub(crate) protected: Option<(NodeId, Term)>,
+    /// Whether an operation that matters is followed by calms.
+    pub(crate) has_calms: bool,
     pub(crate) history: History,
     /// The token of the last read.
     pub(crate) last_read: Token,
@@ -75,6 +77,7 @@ impl SimulatedCluster {
             network: SimulatedNetwork::new(servers),
             exposed: (0..servers).collect(),
             protected: None,
+            has_calms: false,
             history: History::default(),
             last_read: Token(0),
             draws,
@@ -146,6 +149,9 @@ impl SimulatedCluster {
         let changed = ChangedParts { log, durable: outcome.disk || !outcome.events.is_empty() };
         self.observe(id, outcome);
         self.check(id, changed);
+        if self.has_calms {
+            self.try_short_calms(&before.node, draw);
+        }
         self.end_sentence();
     }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 texts! {
     /// A kind of counted event.
-    Count
+    pub enum Count
     Runs "runs";
     Steps "steps";
     Operations "operations of one server";
@@ -49,6 +49,8 @@ texts! {
     ReadsOwed "reads that waited when the faults ended";
     TransfersOwed "transfers under way when the faults ended";
     RatesChanged "changes of a clock's rate";
+    Calms "calms tried";
+    CalmsWithMinorityDown "calms with a minority down";
 }
 
 /// How often each kind of event happened.

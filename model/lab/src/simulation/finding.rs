@@ -18,7 +18,7 @@ pub enum Finding {
 
 texts! {
     /// An invariant that a driver relies on, and that no claim covers.
-    Invariant
+    pub enum Invariant
     LogIsOrdered "In a log indices follow each other, terms never fall, and none is above the server's.";
     DiskFollowsMemory "The disk, once every pending write is applied, has the term, vote and log in memory.";
     DurableMarkIsTrue "Every entry of the log up to the durable index is on the reported disk.";

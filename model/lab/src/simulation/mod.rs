@@ -19,6 +19,7 @@
 //! | `cluster`, `apply` | a cluster, and the effect of each step |
 //! | `server`, `network`, `clock` | a single server; messages under way; time |
 //! | `fair` | the scheduler without faults |
+//! | `calm` | whether a copy of the cluster makes progress, if nothing fails any more |
 //! | `check`, `finding` | what must hold, and what was false |
 //! | `property` | runs a scenario and returns the verdict |
 //! | `counts` | how often events happened |
@@ -26,18 +27,18 @@
 
 /// Defines an enum. Each value has a text, which is also its documentation.
 macro_rules! texts {
-    ($(#[$about:meta])* $type:ident $($name:ident $text:literal;)*) => {
+    ($(#[$about:meta])* $vis:vis enum $type:ident $($name:ident $text:literal;)*) => {
         $(#[$about])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-        pub enum $type { $(#[doc = $text] $name),* }
+        $vis enum $type { $(#[doc = $text] $name),* }
 
         impl $type {
             /// All values.
-            pub const ALL: &'static [$type] = &[$($type::$name),*];
+            $vis const ALL: &'static [$type] = &[$($type::$name),*];
 
             /// The value in words.
             #[must_use]
-            pub fn words(self) -> &'static str {
+            $vis fn words(self) -> &'static str {
                 match self { $($type::$name => $text),* }
             }
         }
@@ -45,6 +46,7 @@ macro_rules! texts {
 }
 
 mod apply;
+mod calm;
 mod check;
 mod clock;
 mod cluster;
@@ -60,6 +62,7 @@ mod step;
 mod story;
 mod trace;
 
+pub use calm::PATIENCE;
 pub use clock::Drift;
 pub use cluster::SimulatedCluster;
 pub use counts::{Count, EventCounts};

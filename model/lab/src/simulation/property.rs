@@ -53,11 +53,16 @@ pub enum Scenario {
     /// All servers have heard the leader. From then on, faults affect only a minority without the
     /// leader, and the leader must stay leader (claim NonDisruption).
     Disturbance,
+    /// The faults of [`Scenario::Membership`]. From many states of the run, a copy of the cluster must
+    /// make progress without further faults, even if a minority stays down.
+    Stalls,
+    /// Like [`Scenario::Stalls`], with the leases and clocks of [`Scenario::Leases`].
+    LeasedStalls,
 }
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Scenario; 10] = [
+    pub const ALL: [Scenario; 12] = [
         Scenario::Faults,
         Scenario::Naive,
         Scenario::Windowless,
@@ -68,26 +73,32 @@ impl Scenario {
         Scenario::LeasedMembership,
         Scenario::Overdrift,
         Scenario::Disturbance,
+        Scenario::Stalls,
+        Scenario::LeasedStalls,
     ];
 
     fn params(self) -> Params {
         match self {
             Scenario::Naive => PARAMS.naive(),
             Scenario::Windowless => Params { max_in_flight: 0, ..PARAMS.naive() },
-            Scenario::Leases | Scenario::LeasedMembership | Scenario::Overdrift => {
-                PARAMS.with_lease(DRIFT_PPM, Duration(1))
-            }
+            Scenario::Leases
+            | Scenario::LeasedMembership
+            | Scenario::LeasedStalls
+            | Scenario::Overdrift => PARAMS.with_lease(DRIFT_PPM, Duration(1)),
             Scenario::Faults
             | Scenario::Learner
             | Scenario::Membership
             | Scenario::Recovery
-            | Scenario::Disturbance => PARAMS,
+            | Scenario::Disturbance
+            | Scenario::Stalls => PARAMS,
         }
     }
 
     fn drift(self) -> Drift {
         match self {
-            Scenario::Leases | Scenario::LeasedMembership => Drift::Bounded(DRIFT_PPM),
+            Scenario::Leases | Scenario::LeasedMembership | Scenario::LeasedStalls => {
+                Drift::Bounded(DRIFT_PPM)
+            }
             Scenario::Overdrift => Drift::Bounded(3 * DRIFT_PPM),
             _ => Drift::Unbounded,
         }
@@ -99,12 +110,23 @@ impl Scenario {
     }
 
     fn changes_members(self) -> bool {
-        matches!(self, Scenario::Membership | Scenario::LeasedMembership)
+        matches!(self, Scenario::Membership | Scenario::LeasedMembership) || self.has_calms()
+    }
+
+    /// Whether copies of the cluster must make progress in calms.
+    fn has_calms(self) -> bool {
+        matches!(self, Scenario::Stalls | Scenario::LeasedStalls)
     }
 
     /// Whether the run ends with a phase without faults, in which the cluster must settle.
     pub(crate) fn must_settle(self) -> bool {
-        self.changes_members() || matches!(self, Scenario::Recovery | Scenario::Leases)
+        matches!(
+            self,
+            Scenario::Membership
+                | Scenario::LeasedMembership
+                | Scenario::Recovery
+                | Scenario::Leases
+        )
     }
 
     /// The claim that the cluster settles.
@@ -119,18 +141,21 @@ impl Scenario {
     pub fn weight(self, verb: Verb) -> u32 {
         let drawn = match verb {
             Verb::ChangeMembers => self.changes_members(),
-            Verb::TakeSnapshot | Verb::StopMoving => self == Scenario::Membership,
-            Verb::Drift | Verb::Pause => self.has_leases(),
+            Verb::TakeSnapshot | Verb::StopMoving => {
+                self == Scenario::Membership || self.has_calms()
+            }
+            Verb::Drift => self.has_leases(),
+            Verb::Pause => self.has_leases() || self.has_calms(),
             Verb::Read | Verb::Transfer => self != Scenario::Disturbance,
             _ => true,
         };
 
+        let needs_lasting_leaders = self.has_leases() || self.has_calms();
         match verb {
             _ if !drawn => 0,
-            // A timeout advances all clocks here. If it were frequent, every lease would end before
-            // it matters.
-            Verb::Timeout if self.has_leases() => verb.weight() / 8,
-            Verb::Calm if self.has_leases() => verb.weight() * 3,
+            // Leases, changes of members and snapshots need a leader that lasts for a while.
+            Verb::Timeout if needs_lasting_leaders => verb.weight() / 8,
+            Verb::Calm if needs_lasting_leaders => verb.weight() * 3,
             _ => verb.weight(),
         }
     }
@@ -176,6 +201,16 @@ impl Setup {
     pub fn claims(&self) -> ClaimSet {
         let decided = |claim: &Claim| match claim {
             Claim::NonDisruption => self.scenario == Scenario::Disturbance,
+            Claim::NoDeadlock
+            | Claim::ElectionProgress
+            | Claim::CommitProgress
+            | Claim::ReplicationProgress
+            | Claim::SnapshotProgress
+            | Claim::TransferProgress
+                if self.scenario.has_calms() =>
+            {
+                true
+            }
             Claim::NoDeadlock => matches!(
                 self.scenario,
                 Scenario::Recovery | Scenario::Leases | Scenario::Disturbance
@@ -183,9 +218,11 @@ impl Setup {
             Claim::ReconfigCompletes => self.scenario.changes_members(),
             Claim::LeaseExclusive => self.scenario.has_leases(),
             Claim::TransferProgress => self.scenario.must_settle(),
-            Claim::StableLeader | Claim::ElectionProgress => false,
-            // Only the search of a whole graph decides these claims, from each of its states.
-            Claim::CommitProgress | Claim::ReplicationProgress | Claim::SnapshotProgress => false,
+            Claim::StableLeader
+            | Claim::ElectionProgress
+            | Claim::CommitProgress
+            | Claim::ReplicationProgress
+            | Claim::SnapshotProgress => false,
             // No random run loses a snapshot.
             _ => !claim.entry().needs.contains(&Need::Repairs),
         };
@@ -270,7 +307,9 @@ pub(crate) struct ScenarioRun {
 
 impl ScenarioRun {
     pub(crate) fn begin(setup: &Setup, release: Option<Release>) -> ScenarioRun {
-        let cluster = setup.cluster_as_in(release);
+        let mut cluster = setup.cluster_as_in(release);
+        cluster.has_calms = setup.scenario.has_calms();
+
         let mut running = ScenarioRun { setup: *setup, cluster, settled: None };
         if setup.scenario == Scenario::Disturbance {
             running.establish_leader();
@@ -319,6 +358,10 @@ impl ScenarioRun {
             self.cluster.say(|| format!("from here on nothing fails: {rest}"));
         }
 
+        if self.cluster.has_calms {
+            self.cluster.end_in_calms(trace.last_draw());
+        }
+
         self.cluster.end_sentence();
         self.verdict(trace.0.len())
     }
@@ -326,7 +369,7 @@ impl ScenarioRun {
     /// Checks what remains after the last step.
     fn end(&mut self, trace: &SimulationTrace) {
         self.cluster.check_everything();
-        let seed = trace.0.last().map_or(0, |step| u64::from(step.draw));
+        let seed = trace.last_draw();
 
         if self.setup.scenario.must_settle() {
             let owed = self.cluster.history.reads.len() as u64;

@@ -14,7 +14,7 @@ use super::counts::{Count, EventCounts};
 use super::finding::{Findings, Invariant};
 
 /// Each operation draws how many entries a request may have, from 1 to this number.
-const MOST_ENTRIES: u64 = 4;
+pub(crate) const MOST_ENTRIES: u64 = 4;
 
 /// One in this many reports of a disk is followed by a late report of the write before.
 const LATE_REPORT_ONE_IN: u64 = 4;

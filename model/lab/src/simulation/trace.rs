@@ -34,6 +34,11 @@ pub struct TraceError {
 }
 
 impl SimulationTrace {
+    /// The seed for all that follows the last step.
+    pub(crate) fn last_draw(&self) -> u64 {
+        self.0.last().map_or(0, |step| step.draw.into())
+    }
+
     /// The text of the trace file.
     #[must_use]
     pub fn file(&self, setup: &Setup) -> String {
