@@ -17,7 +17,7 @@ jobs:
       matrix:
         # `everything` is every slice of `check --all`, with the mutants. `checker` has the searches that the gate skips.
         stage:
-          [everything, checker, reductions, mutation, seeds, actor-scenarios, actor-families, actor-five, actor-symbolic, actor-mutants, actor-deep, actor-recipe, outside, lean, campaign]
+          [everything, checker, reductions, stalls, mutation, seeds, actor-scenarios, actor-families, actor-five, actor-symbolic, actor-mutants, actor-deep, actor-recipe, outside, lean, campaign]
     runs-on: ubuntu-24.04
     # More than the budgets that `.ci/long` gives any of these stages and its build.
     timeout-minutes: 200

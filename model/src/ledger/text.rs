@@ -40,7 +40,7 @@ pub(crate) const NOT_CLAIMED: &str = "
   two leases at once, because their lease is one tick too long for their clocks. `check --led --lease-ticks 2 --drift 2 --claim LinearizableRead` shows a stale read.
   Reads that ask a quorum need no clock.
 - **Progress under every schedule.** The claims say that some fault-free run commits a command or lets a log catch up, not that every run does.
-  They cover only the servers in reach, and do not say how long it takes.
+  They cover only the servers in reach, and do not say how long it takes. [Random runs](docs/audit/stalls.md) sample these claims with real timers, and with a minority down.
 - **Progress under every cut.** Under the patterns `constrained-election` and `chained-constrained`, no server can win
   an election. The server that reaches a quorum lacks an entry, and the servers that have the entry reach no quorum
   (Omni-Paxos, EuroSys 2023). This is so for Raft itself. No setting changes it.

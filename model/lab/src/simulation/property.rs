@@ -54,7 +54,7 @@ pub enum Scenario {
     /// leader, and the leader must stay leader (claim NonDisruption).
     Disturbance,
     /// The faults of [`Scenario::Membership`]. From many states of the run, a copy of the cluster must
-    /// make progress without further faults, even if a minority stays down.
+    /// make progress without further faults, even if a minority of the first seven servers stays down.
     Stalls,
     /// Like [`Scenario::Stalls`], with the leases and clocks of [`Scenario::Leases`].
     LeasedStalls,

@@ -7,6 +7,9 @@ use quorate_testbed::server::narrate::names;
 
 use crate::simulation::cluster::SimulatedCluster;
 
+/// Only the first so many servers can stay down. Each further one would double the outsets.
+const MOST_DOWN: usize = 7;
+
 texts! {
     /// What happens between the run and its calm.
     pub(super) enum LastFault
@@ -28,12 +31,13 @@ impl Outset {
     /// server is down.
     pub(super) fn all(cluster: &SimulatedCluster, fault: LastFault) -> Vec<Outset> {
         let known = known_configurations(cluster, fault);
-        let outsets = (0..1 << cluster.servers.len()).map(|down| Outset { fault, down });
+        let outsets =
+            (0..1 << cluster.servers.len().min(MOST_DOWN)).map(|down| Outset { fault, down });
         outsets.filter(|outset| outset.leaves_quorums(&known)).collect()
     }
 
     pub(super) fn is_down(self, id: NodeId) -> bool {
-        self.down >> id.0 & 1 == 1
+        self.down.unbounded_shr(id.0 as u32) & 1 == 1
     }
 
     pub(super) fn has_servers_down(self) -> bool {
@@ -84,7 +88,7 @@ impl fmt::Display for Outset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "suppose that every link heals, {}, and nothing else fails", self.fault.words())?;
 
-        let down = (0..u32::BITS.into()).map(NodeId).filter(|id| self.is_down(*id));
+        let down = (0..MOST_DOWN as u64).map(NodeId).filter(|id| self.is_down(*id));
         match self.down.count_ones() {
             0 => Ok(()),
             1 => write!(f, ", but {} stays down", names(down, "")),

@@ -29,7 +29,7 @@ texts! {
     Read "serve a new read at each member";
     KeepLeader "keep one leader";
     HandOver "hand the leadership over to another voter";
-    TakeBack "take a snapshot, and take back all servers that were down";
+    TakeBack "take a snapshot and then take back the servers that were down";
     ChangeMembers "change its members";
 }
 
@@ -53,7 +53,11 @@ impl fmt::Display for Stall {
             write!(f, "The cluster can {}. ", task.words())?;
         }
 
-        write!(f, "The cluster cannot {} in {PATIENCE} election timeouts", self.task.words())?;
+        write!(
+            f,
+            "The cluster cannot {}, even after {PATIENCE} election timeouts",
+            self.task.words()
+        )?;
         self.lack.map_or(Ok(()), |lack| write!(f, ": {lack}"))
     }
 }
