@@ -4,18 +4,32 @@ use std::sync::{Mutex, TryLockError};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use quorate_checker::search::check::{CheckOptions, SliceResult, Verdict, check};
+use quorate_checker::search::check::{CheckOptions, SliceResult, Verdict, check_under};
 use quorate_checker::slices;
 use quorate_checker::state_space::slice::Slice;
 use quorate_spec::property::Claim;
-use quorate_testbed::rules::mutants::claim_named;
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::rules::mutants::{Mutation, claim_named};
 use quorate_testbed::server::narrate::{counted, grouped};
 use serde::Serialize;
 
 /// Larger slices would keep the person waiting.
 const MOST_STATES: u64 = 400_000;
-/// The longest run.
-const TIME_LIMIT: Duration = Duration::from_secs(120);
+
+/// How the lab checks a slice again.
+#[derive(Clone, Copy, Debug)]
+pub struct LiveCheck {
+    /// The broken rule, if there is one.
+    pub mutation: Option<Mutation>,
+    /// The longest run.
+    pub time_limit: Duration,
+}
+
+impl Default for LiveCheck {
+    fn default() -> LiveCheck {
+        LiveCheck { mutation: None, time_limit: Duration::from_secs(120) }
+    }
+}
 
 /// Only one check runs at a time.
 static ALONE: Mutex<()> = Mutex::new(());
@@ -43,7 +57,7 @@ pub(super) fn is_quick(slice: &Slice) -> bool {
 ///
 /// # Errors
 /// A sentence for the person, if there is no such slice, it is too large, or another check is running.
-pub(super) fn check_again(asked: &str) -> Result<String, String> {
+pub(super) fn check_again(asked: &str, how: LiveCheck) -> Result<String, String> {
     let (name, claim) = match asked.split_once('/') {
         Some((name, claim)) => (name, Some(claim)),
         None => (asked, None),
@@ -70,11 +84,11 @@ pub(super) fn check_again(asked: &str) -> Result<String, String> {
 
     let options = CheckOptions {
         threads: available_parallelism().map_or(1, usize::from),
-        time_limit: Some(TIME_LIMIT),
+        time_limit: Some(how.time_limit),
         stateright: false,
         progress: &|_| {},
     };
-    let run = check(slice, &options);
+    let run = check_under(slice, Guards::of(how.mutation), &options);
 
     let result = LiveResult {
         slice: slice.name,
@@ -104,18 +118,22 @@ fn sentence(run: &SliceResult, claim: Option<Claim>) -> String {
     };
     match run.complaint() {
         None => verdict,
-        Some(complaint) => format!("{verdict} This is NOT AS EXPECTED: {name} {complaint}."),
+        Some(complaint) => format!(
+            "{verdict} This is NOT AS EXPECTED: {name} {complaint}. \
+             For the whole result, run `quorate-model check {name}`."
+        ),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ALONE, check_again};
+    use super::{ALONE, LiveCheck, check_again};
 
     #[test]
     fn a_second_check_is_refused_and_does_not_wait() {
         let running = ALONE.lock();
-        let refused = check_again("isolated").expect_err("another check is running");
+        let refused =
+            check_again("isolated", LiveCheck::default()).expect_err("another check is running");
         assert!(refused.starts_with("Another check is running."), "{refused}");
         drop(running);
     }

@@ -14,5 +14,6 @@ mod stage;
 mod web;
 
 pub use files::{PageFile, files, save, save_pages};
+pub use live::LiveCheck;
 pub use stage::{Break, breaks, recorded};
 pub use web::{Bound, bind};

@@ -10,7 +10,7 @@ use quorate_checker::state_space::model::SliceModel;
 use quorate_checker::state_space::state::State;
 use quorate_lab::scenes::{
     BrokenClaim, CommitRecord, Conclusion, Cut, LaneRecord, MessageRecord, Note, Reign, SCENES,
-    SceneRun, SceneSetup, ServerEvent, ServerView, Texts, Tone, apart, message,
+    SceneRun, SceneSetup, ServerEvent, ServerView, Texts, Tone, apart, fingerprint, message,
 };
 use quorate_spec::small::Set;
 use quorate_spec::{Envelope, NodeId, RoleName};
@@ -40,6 +40,8 @@ pub struct Break {
     pub run: SceneRun,
     /// The broken rule.
     pub broken: Rule,
+    /// A hash of the recorded steps. A link can tell by it whether it still shows the same run.
+    pub fingerprint: String,
 }
 
 /// A broken rule.
@@ -109,13 +111,23 @@ impl Break {
             slice: slice.name,
             bounds: slice.bounds_in_words(),
         };
-        Some(Break { run: staged(&broken, &explained, lanes, &trace.initial, ends), broken })
+        let mut run = staged(&broken, &explained, lanes, &trace.initial, ends);
+        run.verdict.sentence.insert_str(0, &format!("{} ", culprit(scenario)));
+        Some(Break { run, broken, fingerprint: fingerprint(scenario.to_string().as_bytes()) })
     }
 
     /// The JSON for the page.
     #[must_use]
     pub fn json(&self) -> String {
         serde_json::to_string(self).expect("the keys of a run are strings")
+    }
+}
+
+/// Names the step that breaks the claim. A recorded counterexample ends with that step.
+fn culprit(Regression { claim, steps, .. }: &Regression) -> String {
+    match steps.len() {
+        0 => format!("{claim} is false from the start."),
+        last => format!("Step {last} breaks {claim}."),
     }
 }
 
@@ -156,6 +168,7 @@ fn staged(
         address: format!("break={}", rule.mutant.name),
         settings,
         script: Vec::new(),
+        story: Vec::new(),
         cuts: ids().filter(cut).map(|(from, to)| Cut { from, to, at: 0, until: ends }).collect(),
         apart: apart(&lanes),
         lanes,
@@ -214,8 +227,9 @@ impl StageLane {
             let at = ends - STEP + 2 * LATENCY;
             let claim = scenario.claim.name();
             let sentence = scenario.claim.entry().sentence;
-            lane.record.claims.push(BrokenClaim { at, claim, sentence });
-            lane.note(at, Tone::Bad, &format!("{}.", explained.title));
+            let step = Some(scenario.steps.len());
+            lane.record.claims.push(BrokenClaim { at, claim, sentence, step });
+            lane.note(at, Tone::Bad, &format!("{}. {}", explained.title, culprit(scenario)));
         }
 
         for (_, position) in &lane.under_way {

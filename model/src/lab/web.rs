@@ -9,7 +9,7 @@ use quorate_lab::scenes;
 use tiny_http::{Method, Request, Server, StatusCode};
 
 use super::files::{JSON, PageFile, counterexample, files};
-use super::live::check_again;
+use super::live::{LiveCheck, check_again};
 use crate::explorer::{OTHER_HOST, is_local_host};
 
 /// Allow only scripts and styles of this origin.
@@ -26,6 +26,7 @@ pub struct Bound {
     server: Server,
     /// Whether requests may name any host.
     remote: bool,
+    check: LiveCheck,
 }
 
 /// Listens on the address.
@@ -34,7 +35,7 @@ pub struct Bound {
 /// The operating system's message.
 pub fn bind(at: SocketAddr) -> Result<Bound, String> {
     let server = Server::http(at).map_err(|error| error.to_string())?;
-    Ok(Bound { server, remote: false })
+    Ok(Bound { server, remote: false, check: LiveCheck::default() })
 }
 
 impl Bound {
@@ -44,20 +45,28 @@ impl Bound {
         Bound { remote, ..self }
     }
 
+    /// Checks slices in this way when a person asks to run one again.
+    #[must_use]
+    pub fn checking(self, check: LiveCheck) -> Bound {
+        Bound { check, ..self }
+    }
+
     /// Answers requests until the process ends.
     pub fn serve(self) {
         // If a worker panics, the others continue.
         thread::scope(|scope| {
             for _ in 0..WORKERS {
                 scope.spawn(|| {
-                    self.server.incoming_requests().for_each(|it| answer(it, self.remote))
+                    self.server
+                        .incoming_requests()
+                        .for_each(|it| answer(it, self.remote, self.check))
                 });
             }
         });
     }
 }
 
-fn answer(request: Request, remote: bool) {
+fn answer(request: Request, remote: bool, check: LiveCheck) {
     let url = request.url().to_owned();
     let (path, query) = url.split_once('?').unwrap_or((&url, ""));
     let path = path.trim_start_matches('/');
@@ -70,7 +79,7 @@ fn answer(request: Request, remote: bool) {
     } else if (path == "run" || path.starts_with("check/")) && is_cross_site(&request) {
         (403, PLAIN, "Only the lab's own pages may start a run or a check.".to_owned())
     } else {
-        content(path, query)
+        content(path, query, check)
     };
 
     // The browser may have disconnected.
@@ -101,7 +110,7 @@ fn respond(request: Request, status: u16, kind: &str, body: &str) -> io::Result<
 
 const PLAIN: &str = "text/plain; charset=utf-8";
 
-fn content(path: &str, query: &str) -> (u16, &'static str, String) {
+fn content(path: &str, query: &str, check: LiveCheck) -> (u16, &'static str, String) {
     let json = |result: Result<String, String>| match result {
         Ok(text) => (200, JSON, text),
         Err(why) => (400, PLAIN, why),
@@ -110,7 +119,7 @@ fn content(path: &str, query: &str) -> (u16, &'static str, String) {
         return json(scenes::answer(query).map_err(|error| error.to_string()));
     }
     if let Some(slice) = path.strip_prefix("check/") {
-        return json(check_again(slice));
+        return json(check_again(slice, check));
     }
 
     let path = if path.is_empty() { "index.html" } else { path };

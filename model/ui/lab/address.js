@@ -12,14 +12,20 @@ const FINGERPRINT = 16;
 export const sealed = (query) => `#length=${query.length}&${query}`;
 
 /**
- * The query in a hash, without the length. Throws if the link was cut short.
+ * The query in a hash, without the length. Throws if the link was cut short, or names no valid moment.
  * @param {string} hash
  */
 export function unsealed(hash) {
-  const [, length, query] = /^#?(?:length=(\d*)&?)?(.*)$/s.exec(hash) ?? [];
+  const [, length, rest] = /^#?(?:length=(\d*)&?)?(.*)$/s.exec(hash) ?? [];
+  // In a text, punctuation may follow a link. No query ends in it.
+  const query = rest.replace(/([).,;:!?\]'*]|%3E|%22)+$/, "");
   const lacksEnd = length !== undefined && (query === "" || query.length < Number(length));
-  const print = new URLSearchParams(query).get("run");
+
+  const parts = new URLSearchParams(query);
+  const [print, time, rule] = [parts.get("run"), parts.get("t"), parts.get("rule")];
   if (lacksEnd || (print !== null && print.length < FINGERPRINT)) throw new Error(INCOMPLETE);
+  if (time !== null && !/^\d+(\.\d+)?$/.test(time)) throw new Error(`The link says t="${time}"; t is a time in milliseconds.`);
+  if (rule !== null && rule !== "on") throw new Error(`The link says rule="${rule}"; it can only say rule=on.`);
   return query;
 }
 

@@ -3,7 +3,7 @@
 
 import { unsealed } from "./address.js";
 import { openAudit } from "./audit.js";
-import { byId, calm, data, el, forgetData, marked, notify, say } from "./dom.js";
+import { STOPPED, byId, calm, data, el, forgetData, marked, notify, say } from "./dom.js";
 import { shapes } from "./panels.js";
 import { Stage } from "./stage.js";
 
@@ -118,9 +118,23 @@ function buildHelp() {
     closeButton("help"));
 }
 
+// Uses the browser's storage, unless the browser refuses it.
+function withStorage(use) {
+  try {
+    return use(localStorage);
+  } catch {
+    return null;
+  }
+}
+
 function theme() {
   const dark = matchMedia("(prefers-color-scheme: dark)").matches;
-  return document.documentElement.dataset.theme || (dark ? "dark" : "light");
+  return document.documentElement.dataset.theme || withStorage((it) => it.getItem("theme")) || (dark ? "dark" : "light");
+}
+
+function switchTheme() {
+  setTheme(theme() === "dark" ? "light" : "dark");
+  withStorage((it) => it.setItem("theme", theme()));
 }
 
 function setTheme(value) {
@@ -145,7 +159,7 @@ document.addEventListener("click", () => {
   const clicked = document.activeElement.closest("button, a, summary, [role=button], [type=radio], [type=checkbox]");
   if (pointed && clicked && !document.querySelector("dialog[open]")) clicked.blur();
 });
-byId("theme").addEventListener("click", () => setTheme(theme() === "dark" ? "light" : "dark"));
+byId("theme").addEventListener("click", switchTheme);
 byId("help-button").addEventListener("click", () => byId("help").showModal());
 addEventListener("hashchange", () => {
   document.querySelectorAll("dialog[open]").forEach((dialog) => dialog.close());
@@ -155,6 +169,13 @@ addEventListener("hashchange", () => {
 });
 // "Why?" and the panels load their data later, and nobody waits for them.
 addEventListener("unhandledrejection", (event) => notify(event.reason.message));
+// A message about a stopped lab ends with the failure.
+addEventListener("answers", () => {
+  document.querySelectorAll("#audit output").forEach((it) => it.textContent === STOPPED && it.replaceChildren());
+  if (!byId("message").textContent.includes(STOPPED)) return;
+  if (document.body.dataset.failed === "true") open();
+  else notify();
+});
 byId("unloaded").remove();
 stage.reload = (options) => open(options);
 setTheme(theme());

@@ -78,10 +78,12 @@ function again(slice, claim) {
   const result = el("output", {}, "");
   const run = async () => {
     button.disabled = true;
+    delete result.dataset.expected;
     result.textContent = "The checker visits every state…";
     try {
-      const { sentence, seconds, bounds } = await check(`${slice}/${claim}`);
-      result.replaceChildren(el("b", {}, sentence), ` The check took ${seconds.toFixed(1)} s. Its bounds: ${bounds}.`);
+      const { sentence, seconds, bounds, expected } = await check(`${slice}/${claim}`);
+      result.dataset.expected = expected;
+      result.replaceChildren(el("b", {}, expected ? "" : "✕ ", marked(sentence)), ` The check took ${seconds.toFixed(1)} s. Its bounds: ${bounds}.`);
     } catch (error) {
       result.textContent = error.message;
     }
@@ -91,14 +93,21 @@ function again(slice, claim) {
   return el("div", { class: "again" }, button, result);
 }
 
-// Shows only the claims that contain all of these words.
+// Shows only the claims that have all these words in their own line, or together with one of their bugs.
+// A claim that is found by a bug opens, so the reader sees the words.
 function filter(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  let found = 0;
+  const hasWords = (...parts) => words.every((word) => parts.some((part) => part.textContent.toLowerCase().includes(word)));
+
   for (const claim of document.querySelectorAll(".claim")) {
-    const has = claim.textContent.toLowerCase();
-    claim.hidden = !words.every((word) => has.includes(word));
-    found += claim.hidden ? 0 : 1;
+    const line = claim.querySelector("summary");
+    const bugs = hasWords(line) ? [] : [...claim.querySelectorAll(".bugs li > span")].filter((bug) => hasWords(line, bug));
+    const isFoundByBug = bugs.length > 0;
+    claim.hidden = !hasWords(line) && !isFoundByBug;
+    if (isFoundByBug || claim.classList.contains("found")) claim.open = isFoundByBug;
+
+    claim.classList.toggle("found", isFoundByBug);
+    claim.querySelectorAll(".bugs li > span").forEach((bug) => bug.classList.toggle("match", bugs.includes(bug)));
   }
-  byId("none").hidden = found > 0;
+  byId("none").hidden = document.querySelector(".claim:not([hidden])") !== null;
 }

@@ -75,13 +75,22 @@ export function notify(...parts) {
   byId("message").hidden = parts.length === 0;
 }
 
-// The reply to a request. If there is none, the error says what to do.
+export const STOPPED = "The lab does not answer. Start quorate-model lab again, or check your network.";
+
+// The timer of the next attempt to reach a lab that did not answer, or null.
+let retry = null;
+
+// The reply to a request. If there is none, the error says what to do, and the window gets the event
+// `answers` as soon as the lab answers again.
 export async function request(path) {
-  try {
-    return await fetch(path);
-  } catch {
-    throw new Error("The lab does not answer. Start quorate-model lab again, or check your network. Then reload this page.");
-  }
+  const reply = await fetch(path).catch(() => null);
+  const hadFailed = retry !== null;
+  clearTimeout(retry);
+  retry = reply ? null : setTimeout(() => request("index.html").catch(() => null), 1000);
+
+  if (!reply) throw new Error(STOPPED);
+  if (hadFailed) dispatchEvent(new Event("answers"));
+  return reply;
 }
 
 // A file of the data, loaded once for each address.

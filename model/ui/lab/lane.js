@@ -1,24 +1,24 @@
 // Shows a lane: its picture with a caption, its counters and its logs.
 
 import { Caption } from "./caption.js";
-import { CRAMPED, el, indexAt, name, say, seconds } from "./dom.js";
+import { CRAMPED, el, indexAt, marked, name, say, seconds } from "./dom.js";
 import { Ring, role } from "./ring.js";
 
-// The available counters: a label, the value at a time, and the limit above which the value is a
-// bad sign.
+// The available counters: a label and its singular, the value at a time, and the limit above which the
+// value is a bad sign.
 const COUNTERS = {
-  terms: { label: "new terms", at: (lane, time) => highest(lane, time) - highest(lane, 0), bad: 0 },
-  elections: { label: "elections", at: (lane, time) => count(lane.elections, time) },
+  terms: { label: "new terms", one: "new term", at: (lane, time) => highest(lane, time) - highest(lane, 0), bad: 0 },
+  elections: { label: "elections", one: "election", at: (lane, time) => count(lane.elections, time) },
   leaderless: { label: "without a leader", at: without, bad: 0, text: seconds },
   // An election takes some tenths of a second. Here that is no problem: without an election, the
   // writes would wait forever.
   pause: { label: "without a leader", at: without, bad: 1e6, text: seconds },
   wait: { label: "longest wait for a commit", at: wait, bad: 1e6, text: seconds },
-  commits: { label: "writes committed", at: (lane, time) => count(lane.commits, time) },
-  contradicted: { label: "conflicting writes", at: (lane, time) => count(lane.contradicted, time), bad: 0 },
-  fresh: { label: "correct reads", at: (lane, time) => answered(lane, time).filter((it) => it.value !== null && !it.stale).length },
-  stale: { label: "stale reads", at: (lane, time) => answered(lane, time).filter((it) => it.stale).length, bad: 0 },
-  silent: { label: "unanswered reads", at: (lane, time) => lane.reads.filter((it) => it.at <= time && it.value === null).length },
+  commits: { label: "writes committed", one: "write committed", at: (lane, time) => count(lane.commits, time) },
+  contradicted: { label: "conflicting writes", one: "conflicting write", at: (lane, time) => count(lane.contradicted, time), bad: 0 },
+  fresh: { label: "correct reads", one: "correct read", at: (lane, time) => answered(lane, time).filter((it) => it.value !== null && !it.stale).length },
+  stale: { label: "stale reads", one: "stale read", at: (lane, time) => answered(lane, time).filter((it) => it.stale).length, bad: 0 },
+  silent: { label: "unanswered reads", one: "unanswered read", at: (lane, time) => lane.reads.filter((it) => it.at <= time && it.value === null).length },
   took: { label: "last write", at: (lane, time) => lane.commits[count(lane.commits, time) - 1]?.took ?? 0, text: (micros) => (micros ? `${Math.round(micros / 1000)} ms` : "–") },
 };
 const SHOWN = {
@@ -33,8 +33,10 @@ const SHOWN = {
   own: ["terms", "leaderless", "stale", "commits"],
   break: [],
 };
-// The broken claims whose damage clients notice. One of them stands for all.
+// The broken claims whose damage clients notice. The first of them is also shown in words.
 const WORST = ["StateMachineSafety", "LinearizableRead", "ElectionSafety"];
+// A read without an answer is shown as waiting after so many microseconds.
+const OVERDUE = 90_000;
 // The maximum number of log entries that are shown.
 const cellsShown = () => (CRAMPED.matches ? 10 : 14);
 
@@ -61,7 +63,8 @@ export class LaneView {
     this.ring = new Ring(lane, run, stage);
     this.caption = new Caption(this.ring, stage.why);
     this.counters = SHOWN[run.scene.id].map((key) => ({ key, ...COUNTERS[key], node: el("dd", {}, "0") }));
-    this.claims = el("p", { class: "broken", hidden: true });
+    this.claims = el("div", { class: "broken", hidden: true });
+    this.reader = lane.reads.length ? el("p", { class: "reader" }) : null;
     this.logs = this.buildLogs(run.settings.servers);
     const id = `lane-${position}`;
     this.root = el("section", { class: "lane", "aria-labelledby": id, "data-lane": position },
@@ -70,7 +73,7 @@ export class LaneView {
         el("p", { class: "about", title: lane.rules.join("; ") }, lane.about || lane.rules.join("; ")),
         el("dl", { class: "counters" }, this.counters.map((counter) =>
           el("div", { "data-counter": counter.key }, counter.node, el("dt", {}, counter.label))))),
-      el("div", { class: "picture" }, this.ring.root, this.caption.root),
+      el("div", { class: "picture" }, this.ring.root, this.reader, this.caption.root),
       this.claims, this.logs.root);
   }
 
@@ -93,20 +96,47 @@ export class LaneView {
     for (const counter of this.counters) {
       const value = counter.at(this.lane, time);
       say(counter.node, (counter.text || String)(value));
+      say(counter.node.nextElementSibling, (value === 1 && counter.one) || counter.label);
       counter.node.parentElement.dataset.bad = value > (counter.bad ?? Infinity);
     }
-    const broken = this.lane.claims.filter((claim) => claim.at <= time);
-    this.claims.hidden = broken.length === 0 || this.stage.asks(time);
-    if (broken.length) {
-      const more = broken.length > 1 ? `, and ${broken.length - 1} more` : "";
-      if (this.claims.dataset.count !== String(broken.length)) {
-        this.claims.dataset.count = broken.length;
-        const worst = broken.find(({ claim }) => WORST.includes(claim)) ?? broken[0];
-        this.claims.replaceChildren(`✕ No longer true: “${worst.sentence}” (`, el("a", { href: `#audit=${worst.claim}` }, worst.claim), `${more})`);
-      }
-    }
+    this.drawReader(time);
+    this.drawClaims(time, position);
     const last = Math.max(...views.map((view) => view.log.reduce((sum, [, many]) => sum + many, view.base)));
     views.forEach((view, server) => this.drawLog(server, view, Math.max(0, last - cellsShown())));
+  }
+
+  // Shows the client's last answer, or that it is still waiting.
+  drawReader(time) {
+    if (!this.reader) return;
+    const asked = this.lane.reads.slice(0, count(this.lane.reads, time));
+    const shown = asked.findLast((it) => it.answered !== null && it.answered <= time);
+    const overdue = asked.slice(asked.indexOf(shown) + 1).findLast((it) => time - it.at > OVERDUE);
+
+    let [kind, text] = ["", ""];
+    if (overdue || shown?.value === null) [kind, text] = ["waits", `no answer from ${name((overdue ?? shown).server)}`];
+    else if (shown) {
+      kind = shown.stale ? "stale" : "right";
+      text = `${name(shown.server)} returns value ${shown.value} ${shown.stale ? `✕ the latest is ${shown.newest}` : "✓"}`;
+    }
+    this.reader.dataset.kind = kind;
+    say(this.reader, text && `A client reads: ${text}`);
+  }
+
+  // Names each claim that is broken by now, with a button that leads to its moment.
+  drawClaims(time, position) {
+    const broken = this.lane.claims.filter((claim) => claim.at <= time);
+    this.claims.hidden = broken.length === 0 || this.stage.asks(time);
+    if (broken.length === 0 || this.claims.dataset.count === String(broken.length)) return;
+    this.claims.dataset.count = broken.length;
+
+    const item = (it) => {
+      const when = it.step === undefined ? `at ${seconds(it.at)}` : it.step ? `at step ${it.step}` : "from the start";
+      return el("li", {}, el("a", { href: `#audit=${it.claim}`, title: it.sentence }, it.claim), " ",
+        el("button", { type: "button", title: `Go to where ${it.claim} breaks`, onclick: () => this.stage.showBroken(it, position) }, when));
+    };
+    const worst = broken.find(({ claim }) => WORST.includes(claim)) ?? broken[0];
+    this.claims.replaceChildren(el("p", {}, "✕ No longer true: “", marked(worst.sentence), "”"),
+      el("ul", {}, [worst, ...broken.filter((it) => it !== worst)].map(item)));
   }
 
   // Every row leaves out the same first indices, so that the entries of one index stand in one column.

@@ -16,26 +16,35 @@ export class Menu {
     return el("button", { type: "button", id, onclick: () => { this.close(); this.stage.act([events].flat()); } }, text);
   }
 
+  // Offers only the actions that can have an effect now.
   server(event, ring, server) {
-    const view = ring.view(server, this.stage.player.time);
+    const { time } = this.stage.player;
+    const view = ring.view(server, time);
     const others = ring.places.map((_, other) => other).filter((other) => other !== server);
-    const isCut = (other) => ring.isCut(server, other, this.stage.player.time);
+    const cuts = (other) => [ring.isCut(server, other, time), ring.isCut(other, server, time)];
+    const isCut = (other) => cuts(other).includes(true);
     const link = (verb, other) => [`${verb}.${server}.${other}`, `${verb}.${other}.${server}`];
+    const isAnyCut = ring.links.some(({ from, to }) => ring.isCut(from, to, time));
     this.stage.picked = server;
+
     const rate = view.clock[2];
-    this.open(event, ring.servers[server].group, `${name(server)}: ${role(view)}, term ${view.term}`,
-      el("div", { class: "buttons" },
-        view.up ? this.button("Crash", `crash.${server}`, "do-crash") : this.button("Restart", `restart.${server}`, "do-restart"),
-        this.button("Isolate", `isolate.${server}`, "do-isolate"),
-        this.button("Start an election", `campaign.${server}`, "do-campaign"),
-        this.button("Make it leader", `transfer.${server}`, "do-transfer"),
-        this.button("Read from it", `read.${server}`, "do-read"),
-        this.button("Write a snapshot", `snapshot.${server}.800`, "do-snapshot"),
-        rate === 100 ? [this.button("Slow its clock", `rate.${server}.50`, "do-slow"), this.button("Speed up its clock", `rate.${server}.150`, "do-fast")]
-          : this.button("Correct its clock", `rate.${server}.100`, "do-correct")),
+    const actions = [
+      [view.up, "Crash", `crash.${server}`, "do-crash"],
+      [!view.up && !view.stopped, "Restart", `restart.${server}`, "do-restart"],
+      [others.flatMap(cuts).includes(false), "Isolate", `isolate.${server}`, "do-isolate"],
+      [view.up && view.role !== "leader", "Start an election", `campaign.${server}`, "do-campaign"],
+      [view.up && view.role !== "leader", "Make it leader", `transfer.${server}`, "do-transfer"],
+      [view.up, "Read from it", `read.${server}`, "do-read"],
+      [view.up && !view.snapshot, "Write a snapshot", `snapshot.${server}.800`, "do-snapshot"],
+      [rate === 100, "Slow its clock", `rate.${server}.50`, "do-slow"],
+      [rate === 100, "Speed up its clock", `rate.${server}.150`, "do-fast"],
+      [rate !== 100, "Correct its clock", `rate.${server}.100`, "do-correct"],
+    ];
+    this.open(event, ring.servers[server].group, `${name(server)}: ${role(view, server)}, term ${view.term}`,
+      el("div", { class: "buttons" }, actions.filter(([isOffered]) => isOffered).map(([, ...action]) => this.button(...action))),
       others.length ? el("div", { class: "links" }, el("span", {}, "Cut or heal the link to"), others.map((other) =>
         this.button(`${isCut(other) ? "✕ " : ""}${name(other)}`, link(isCut(other) ? "heal" : "cut", other), `link-${other}`))) : null,
-      el("div", { class: "buttons" }, this.button("Heal all links", "heal", "do-heal")));
+      isAnyCut ? el("div", { class: "buttons" }, this.button("Heal all links", "heal", "do-heal")) : null);
   }
 
   link(event, ring, from, to) {
@@ -46,7 +55,7 @@ export class Menu {
       el("div", { class: "buttons" },
         this.button(`${word} this direction`, `${verb}.${from}.${to}`, "do-link"),
         this.button(`${word} both directions`, [`${verb}.${from}.${to}`, `${verb}.${to}.${from}`], "do-link-both"),
-        this.button("Lose the next message", `drop.${from}.${to}.99`, "do-drop")));
+        cut ? null : this.button("Lose the next message", `drop.${from}.${to}.99`, "do-drop")));
   }
 
   message(event, ring, message) {

@@ -63,7 +63,7 @@ function slider(stage, { id, label, value, max, step = 1, min = 0, unit = "ms", 
 
 function trips(stage) {
   const all = stage.run.settings.trips;
-  const change = (server) => (value) => stage.change({ trips: all.map((trip, i) => (i === server ? value : trip)).join(".") });
+  const change = (server) => (value) => stage.change({ trips: stage.setting("trips").split(".").with(server, value).join(".") });
   return [el("h2", {}, "Round trip to each server"),
     ...all.map((trip, server) => server > 0 && slider(stage, { id: `trip-${server}`, label: name(server), value: trip, max: 400, step: 10, change: change(server) })),
     el("p", { class: "hint" }, "n0 leads, and counts as 0 ms. Sort the five times: the one in the middle is the time of a write.")];
@@ -112,11 +112,10 @@ function cluster(stage) {
     onchange: () => { button.disabled = !boxes.some((box) => box.checked); } }));
   const members = () => stage.act([`members.${boxes.filter((box) => box.checked).map((box) => box.value).join(".")}`]);
   const button = el("button", { type: "button", id: "do-members", onclick: members }, "Change the members");
-  const size = el("select", { id: "size", onchange: () =>
-    stage.change({ servers: size.value, voters: size.value, script: possible(stage.run.script, size.value) }) },
+  const size = el("select", { id: "size", onchange: () => resize(stage, size.value) },
     [1, 2, 3, 4, 5, 6, 7].map((count) => el("option", { value: count, selected: count === settings.servers }, String(count))));
   const count = el("select", { id: "clusters-shown", onchange: () => {
-    const shown = lanes.map((lane) => lane.switches).slice(0, Number(count.value));
+    const shown = stage.setting("lanes").split("_").slice(0, Number(count.value));
     while (shown.length < Number(count.value)) shown.push("psq");
     stage.change({ lanes: shown.join("_") });
   } }, [1, 2, 3].map((many) => el("option", { value: many, selected: many === lanes.length }, String(many))));
@@ -125,20 +124,23 @@ function cluster(stage) {
     el("div", { class: "buttons" },
       el("button", { type: "button", id: "do-write", onclick: () => stage.act(["propose"]) }, "Write a value"),
       el("button", { type: "button", id: "do-heal-all", onclick: () => stage.act(["heal"]) }, "Heal all links"),
-      el("button", { type: "button", id: "do-seed", onclick: () => stage.change({ seed: String((settings.seed + 1) % 1000000) }) }, "Other random numbers")),
+      el("button", { type: "button", id: "do-seed", onclick: () => stage.change({ seed: String((Number(stage.setting("seed")) + 1) % 1000000) }) }, "Other random numbers")),
     el("div", { class: "choice", role: "group", "aria-label": "Voting members" }, "Members", ids.map((id) => [boxes[id], el("label", { for: `voter-${id}` }, name(id))])),
     el("div", { class: "buttons" }, button));
 }
 
-// The events of a script that name no missing server.
-function possible(script, servers) {
-  const kept = script.filter(({ word }) => {
+// Changes the number of servers. The events of missing servers leave the script, and a message lists them.
+function resize(stage, servers) {
+  const isPossible = (word) => {
     const [, verb, ...numbers] = word.split(".");
     // The other numbers of these events are no servers.
     const named = { snapshot: 1, rate: 1, drop: 2 }[verb] ?? numbers.length;
     return numbers.slice(0, named).every((id) => Number(id) < Number(servers));
-  });
-  return kept.map(({ word }) => word).join("_");
+  };
+
+  const removed = stage.run.story.filter(({ words }) => !words.every(isPossible)).map(({ at, text }) => `${seconds(at * 1000)}: ${text}`);
+  const remark = `These events are removed, because they name a missing server. The browser's Back button restores them. ${removed.join(" ")}`;
+  stage.change({ servers, voters: servers, script: stage.events().filter(isPossible).join("_") }, removed.length ? remark : undefined);
 }
 
 // Ticks the voters of the first cluster's leader. A person's own ticks stay until these voters change.
@@ -159,13 +161,13 @@ const OTHERS = [["w", "narrow election window"], ["k", "blocking snapshots"]];
 
 // The switches of a lane.
 function rules(stage, position) {
-  const texts = stage.run.lanes.map((lane) => lane.switches);
-  const [letters, mutant = ""] = texts[position].split("-");
-  const set = (letter, on, others = "", broken = mutant) => {
-    const kept = [...letters].filter((it) => it !== letter && it !== "0" && !others.includes(it)).join("") + (on ? letter : "");
-    const all = [...texts];
-    all[position] = (kept || "0") + (broken ? `-${broken}` : "");
-    stage.change({ lanes: all.join("_") });
+  const [letters, mutant = ""] = stage.run.lanes[position].switches.split("-");
+  const set = (letter, on, others = "", chosen = undefined) => {
+    const all = stage.setting("lanes").split("_");
+    const [before, was] = all[position].split("-");
+    const kept = [...before].filter((it) => it !== letter && it !== "0" && !others.includes(it)).join("") + (on ? letter : "");
+    const broken = chosen ?? was;
+    stage.change({ lanes: all.with(position, (kept || "0") + (broken ? `-${broken}` : "")).join("_") });
   };
   const box = ([letter, label]) => {
     const id = `rule-${position}-${letter}`;
@@ -191,10 +193,10 @@ function rules(stage, position) {
 
 function script(stage) {
   const { run } = stage;
-  const items = run.script.map((event, number) => el("li", {},
+  const items = run.story.map((event) => el("li", {},
     el("button", { type: "button", class: "when", title: "Go to this time", onclick: () => stage.seek(event.at * 1000) }, seconds(event.at * 1000)),
     el("span", {}, event.text),
-    el("button", { type: "button", class: "away", "aria-label": `Remove: ${event.text}`, title: "Remove", onclick: () => stage.remove(number) }, "✕")));
+    el("button", { type: "button", class: "away", "aria-label": `Remove: ${event.text}`, title: "Remove", onclick: () => stage.remove(event.words) }, "✕")));
   if (items.length === 0) items.push(el("li", {}, el("span", { class: "hint" }, "Nothing yet. Click a server, a link or a message.")));
   return el("fieldset", {}, el("legend", {}, "What happens"),
     el("ol", { class: "script" }, items),

@@ -59,21 +59,13 @@ export class Ring {
     this.moving = svg("g", { class: "moving" });
     this.servers = this.places.map((_, server) => this.server(server));
     this.links = this.buildLinks();
-    const [x, y] = this.free();
-    this.reader = svg("text", { class: "reader", x, y });
     // In a narrow window, the captions stand below the picture, so it needs no space at its sides.
     const side = CRAMPED.matches ? Math.min(...places.map((place) => place[0])) - 74 : 0;
     this.root = svg("svg", {
       viewBox: `${side} 0 ${width - 2 * side} ${height}`, class: "ring", role: "group",
       "aria-label": `The servers of ${lane.title}`,
-    }, this.blobs, this.lines, this.moving, this.reader, this.servers.map((server) => server.group));
+    }, this.blobs, this.lines, this.moving, this.servers.map((server) => server.group));
     this.pool = [];
-  }
-
-  // Where the client's answers stand: in the middle of the ring.
-  free() {
-    const middle = [0, 1].map((axis) => this.places.reduce((sum, place) => sum + place[axis], 0) / this.count);
-    return [middle[0], middle[1] - 4];
   }
 
   // The free space beside a server, for its caption.
@@ -173,32 +165,7 @@ export class Ring {
     this.drawLinks(time);
     this.drawMajorities(views);
     this.drawMessages(time);
-    this.drawReader(time);
     return views;
-  }
-
-  // Shows the client's last answer, or that it is still waiting.
-  drawReader(time) {
-    const last = indexAt(this.lane.reads, time);
-    const read = last < 0 ? null : this.lane.reads[last];
-    const told = read && read.answered !== null && read.answered <= time;
-    const known = this.lane.reads.slice(0, last + 1).filter((it) => it.answered !== null && it.answered <= time);
-    const shown = known[known.length - 1];
-    const waits = read && !told && (time - read.at > 90_000 || (shown && read.at - shown.at > 90_000 && this.waited(last)));
-    const key = read ? `${last}:${told}:${waits}` : "";
-    if (key === this.readKey) return;
-    this.readKey = key;
-    let [kind, text] = ["", ""];
-    if (waits) [kind, text] = ["waits", `no answer from ${name(read.server)}`];
-    else if (shown && shown.value === null) [kind, text] = ["waits", `no answer from ${name(shown.server)}`];
-    else if (shown) {
-      kind = shown.stale ? "stale" : "right";
-      text = `${name(shown.server)} returns value ${shown.value} ${shown.stale ? `✕ the latest is ${shown.newest}` : "✓"}`;
-    }
-    this.reader.dataset.kind = kind;
-    const x = this.free()[0];
-    this.reader.replaceChildren(...(text
-      ? [svg("tspan", { x, class: "who" }, "A client reads:"), svg("tspan", { x, dy: 15 }, text)] : []));
   }
 
   drawServer(server, view, time, told) {
@@ -235,7 +202,9 @@ export class Ring {
   }
 
   isCut(from, to, time) {
-    return this.run.cuts.some((it) => it.from === from && it.to === to && it.at <= time && time < it.until);
+    // A cut that is never healed includes the last moment.
+    const lasts = ({ until }) => time < until || until === this.run.settings.end * 1000;
+    return this.run.cuts.some((it) => it.from === from && it.to === to && it.at <= time && lasts(it));
   }
 
   drawLinks(time) {
@@ -293,12 +262,6 @@ export class Ring {
       this.place(mark, message, part, lost, labels);
     });
     this.pool.slice(shown.length).forEach((mark) => mark.group.setAttribute("display", "none"));
-  }
-
-  // Whether the read before this one has no answer either.
-  waited(position) {
-    const before = this.lane.reads[position - 1];
-    return before !== undefined && before.value === null;
   }
 
   mark(position) {

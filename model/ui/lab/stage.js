@@ -21,6 +21,8 @@ export class Stage {
     this.run = null;
     this.lanes = [];
     this.picked = 0;
+    // The changed settings whose run has not arrived yet, as in an address.
+    this.changes = {};
     this.why = why;
     this.addressBar = new AddressBar(() => (this.isSettled() ? this.address() : null));
     this.menu = new Menu(this);
@@ -36,15 +38,16 @@ export class Stage {
   }
 
   // Shows the run that this address describes, unless another address was opened meanwhile.
-  async open(hash, room, { keep = false, current }) {
+  async open(hash, room, { keep = false, remark, current }) {
     const query = new URLSearchParams(hash);
     const [print, time, rule] = [query.get("run"), query.get("t"), query.get("rule")];
     ["t", "rule"].forEach((key) => query.delete(key));
     const bug = query.get("break");
     const unknown = `There is no bug "${bug}". Is the link incomplete? The audit lists all bugs.`;
-    const next = room === "break" ? await data(`break/${encodeURIComponent(bug)}.json`, unknown)
+    const next = room === "break" ? { story: [], ...await data(`break/${encodeURIComponent(bug)}.json`, unknown) }
       : JSON.parse(await answer(query.toString()));
     if (!current()) return;
+    this.changes = {};
     // The sandbox has come to its end, and nobody has paused it since.
     const continues = keep && this.player.extending;
     this.player.pause();
@@ -58,9 +61,9 @@ export class Stage {
     this.show(next, at);
     if (print && print !== next.fingerprint) {
       notify(el("strong", {}, "This link was made for another version of Quorate."),
-        " The same script now gives a different run. This page shows the new one.");
-    } else if (next.note) {
-      notify(next.note);
+        " It now gives a different run. This page shows the new one.");
+    } else if (next.note || remark) {
+      notify(next.note ?? remark);
     }
     // A scene starts by itself, unless the link names a moment.
     const begins = repaired || (moved && time === null && (room !== "sandbox" || next.script.length > 0));
@@ -69,6 +72,7 @@ export class Stage {
 
   // Shows the last run again, after a change that could not be made.
   undo(why) {
+    this.changes = {};
     this.player.pause();
     this.show(this.run, this.player.time);
     history.replaceState(null, "", this.address());
@@ -148,7 +152,7 @@ export class Stage {
 
   // The last event of the script, together with the events just before it.
   drawHappening(time, beat) {
-    const past = this.run.script.filter((event) => event.at * 1000 <= time);
+    const past = this.run.story.filter((event) => event.at * 1000 <= time);
     const last = past[past.length - 1];
     const texts = past.filter((event) => last.at - event.at < 30).map((event) => event.text);
     const parted = this.lanes.length > 1 && this.run.apart !== null && this.run.apart <= time;
@@ -223,9 +227,7 @@ export class Stage {
   extend() {
     const end = Math.min(LONGEST, this.run.settings.end + AFTER);
     if (this.room !== "sandbox" || end <= this.run.settings.end) return false;
-    const all = new URLSearchParams(this.run.address);
-    all.set("end", String(end));
-    history.replaceState(null, "", `#${all.toString()}`);
+    history.replaceState(null, "", this.changed({ end: String(end) }));
     this.reload({ keep: true });
     return true;
   }
@@ -235,34 +237,62 @@ export class Stage {
     this.player.seek(time);
   }
 
+  // Shows the moment at which a claim breaks in a lane, with that lane's caption.
+  showBroken(claim, position) {
+    this.player.pause();
+    this.player.seek(claim.at, this.player.beats.findLastIndex((beat) => beat.at === claim.at && beat.lanes?.[0] === position));
+  }
+
   // Adds events at the current time and runs everything again. The future changes from here on.
   act(events) {
     if (this.room === "break") return;
     const at = Math.round(this.player.time / 1000);
     this.player.pause();
     this.player.seek(at * 1000);
-    const words = [...this.run.script.map((event) => event.word), ...events.map((event) => `${at}.${event}`)];
-    const end = Math.min(LONGEST, Math.max(this.run.settings.end, at + AFTER));
+    const words = [...this.events(), ...events.map((event) => `${at}.${event}`)];
+    const end = Math.min(LONGEST, Math.max(Number(this.setting("end")), at + AFTER));
     this.change({ script: words.join("_"), end: String(end) });
   }
 
-  remove(number) {
-    this.change({ script: this.run.script.filter((_, i) => i !== number).map((event) => event.word).join("_") });
+  // Takes these events out of the script.
+  remove(words) {
+    const events = this.events();
+    for (const word of words.filter((it) => events.includes(it))) events.splice(events.indexOf(word), 1);
+    this.change({ script: events.join("_") });
   }
 
-  // Runs everything again with other settings.
-  change(settings) {
-    const all = new URLSearchParams(this.run.address);
-    for (const [key, value] of Object.entries(settings)) all.set(key, value);
-    history.pushState(null, "", `#${all.toString()}&t=${Math.round(this.player.time / 1000)}`);
-    this.reload({ keep: true }).then(() => this.addressBar.update());
+  // A setting as in an address. It includes each change so far, also if that run has not arrived yet.
+  setting(key) {
+    const { settings, lanes, script } = this.run;
+    const lists = {
+      trips: settings.trips.join("."),
+      lanes: lanes.map((lane) => lane.switches).join("_"),
+      script: script.map((event) => event.word).join("_"),
+    };
+    return this.changes[key] ?? lists[key] ?? String(settings[key]);
+  }
+
+  events() {
+    return this.setting("script").split("_").filter(Boolean);
+  }
+
+  // Notes these changes, and returns the hash of the run with all changes so far.
+  changed(settings) {
+    Object.assign(this.changes, settings);
+    const all = new URLSearchParams({ ...Object.fromEntries(new URLSearchParams(this.run.address)), ...this.changes });
+    return sealed(`${all}&t=${Math.round(this.player.time / 1000)}`);
+  }
+
+  // Runs everything again with other settings, and then shows the remark.
+  change(settings, remark) {
+    history.pushState(null, "", this.changed(settings));
+    this.reload({ keep: true, remark }).then(() => this.addressBar.update());
   }
 
   // The address of the current view. It contains the run's settings, its fingerprint and the time.
   address() {
-    const time = `&t=${Math.ceil(this.player.time / 1000)}`;
-    if (this.room === "break") return sealed(`${this.run.address}${this.kept ? "&rule=on" : ""}${time}`);
-    return sealed(`${this.run.address}&run=${this.run.fingerprint}${time}`);
+    const rule = this.room === "break" && this.kept ? "&rule=on" : "";
+    return sealed(`${this.run.address}${rule}&run=${this.run.fingerprint}&t=${Math.ceil(this.player.time / 1000)}`);
   }
 
   link() {
@@ -330,13 +360,19 @@ function isNew(run) {
 
 // The moments with something to read, in order. Where two lanes say the same, one beat is enough.
 function beatsOf(run, lanes) {
-  const beats = run.script.map((event) => ({ kind: "event", at: event.at * 1000, text: event.text }));
+  const beats = run.story.map((event) => ({ kind: "event", at: event.at * 1000, text: event.text }));
   // Of what a server does in one moment, the last note is the most important one.
   const foremost = (note, i, notes) => !notes.slice(i + 1).some((other) => other.at === note.at && other.server === note.server);
   lanes.forEach((lane, position) => lane.notes.filter(foremost).filter(isNew(run)).forEach((note) => {
     const same = beats.find((beat) => beat.kind === "note" && beat.at === note.at && beat.text === note.text);
     if (same) same.lanes.push(position);
     else beats.push({ ...note, kind: "note", lanes: [position] });
+  }));
+  // Each broken claim has a caption at its moment.
+  lanes.forEach((lane, position) => lane.claims.forEach(({ at, claim }) => {
+    if (beats.some((beat) => beat.at === at && beat.lanes?.[0] === position)) return;
+    const note = lane.notes.findLast((it) => it.at === at) ?? { at, server: null, text: "" };
+    beats.push({ ...note, text: `${note.text} This breaks ${claim}.`.trim(), tone: "bad", kind: "note", lanes: [position] });
   }));
   if (run.ask) beats.push({ ...run.ask, kind: "ask" });
   const rank = { event: 0, note: 1, ask: 2 };

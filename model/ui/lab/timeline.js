@@ -34,9 +34,9 @@ export function timeline(run, lanes) {
         lane.elections.map((it) => mark("election", it.at, `${name(it.server)} calls an election at ${seconds(it.at)}`, "▲")),
         lane.reads.filter((read) => read.stale).map((it) => mark("wrong", it.at, `A stale read at ${seconds(it.at)}`, "✕")),
         lane.contradicted.map((it) => mark("wrong", it.at, `Two writes contradict each other at ${seconds(it.at)}`, "✕")),
-        lane.claims.slice(0, 1).map((it) => mark("wrong", it.at, `${it.claim} is broken since ${seconds(it.at)}`, "✕"))));
+        lane.claims.map((it) => mark("wrong", it.at, `${it.claim} is broken since ${seconds(it.at)}`, "✕"))));
   };
-  const script = run.script.map((event) => mark("deed", event.at * 1000, `${seconds(event.at * 1000)}: ${event.text}`));
+  const script = run.story.map((event) => mark("deed", event.at * 1000, `${seconds(event.at * 1000)}: ${event.text}`));
   const parts = run.apart !== null && lanes.length > 1 ? mark("apart", run.apart, "", "same faults, different rules") : null;
   if (parts) parts.dataset.side = run.apart > end / 2 ? "left" : "right";
   // Hides the answer of a question until somebody has answered it.

@@ -37,6 +37,8 @@ async fn links_and_failures_never_mislead() {
     page.follow("#scene=pre-vote&t=0").await;
     switch.set(None);
     a_stopped_lab_keeps_its_run(&page).await;
+    switch.set(Some(page.at));
+    page.until("document.getElementById('message').hidden").await;
 
     let at = choose("127.0.0.1:0", false).expect("a port is free");
     let bound = bind(at).expect("the port is still free").allow_remote(true);
@@ -77,9 +79,17 @@ async fn a_cut_link_says_so(page: &Page, link: &str) {
         page.says("incomplete").await;
     }
 
-    page.follow(link).await;
-    page.says_nothing().await;
-    assert_eq!(page.text("#clock").await, "1.50 s");
+    page.follow(&format!("{link}x")).await;
+    page.says("t is a time in milliseconds").await;
+    page.follow("#break=HalfIsAQuorum&run=0123456789abcdef&t=0").await;
+    page.says("another version of Quorate").await;
+
+    for after in ["", ")", ").", ">"] {
+        page.follow("#audit").await;
+        page.follow(&format!("{link}{after}")).await;
+        page.says_nothing().await;
+        assert_eq!(page.text("#clock").await, "1.50 s", "{after}");
+    }
 }
 
 async fn a_link_to_a_claim_ends_the_search(page: &Page) {

@@ -5,10 +5,12 @@
 #![allow(missing_docs)]
 
 mod failures;
+mod harm;
 mod recording;
 mod rooms;
 mod site;
 mod stage;
+mod truth;
 
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -17,7 +19,7 @@ use std::thread;
 
 use quorate_lab::scenes::{SCENES, SceneRun, SceneSetup, run};
 use quorate_model::explorer::choose;
-use quorate_model::lab::bind;
+use quorate_model::lab::{LiveCheck, bind};
 use quorate_tests::Page;
 use serde_json::Value;
 
@@ -32,6 +34,14 @@ fn scenes() -> impl Iterator<Item = &'static str> {
 
 fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or_else(|| panic!("{value} is not a number"))
+}
+
+/// Starts a lab, and returns its address.
+fn serve(check: LiveCheck) -> SocketAddr {
+    let at = choose("127.0.0.1:0", false).expect("a port is free");
+    let bound = bind(at).expect("the port is still free").checking(check);
+    thread::spawn(move || bound.serve());
+    at
 }
 
 /// A lab of its own for one test, in a browser.
@@ -51,11 +61,8 @@ impl Deref for Lab {
 impl Lab {
     async fn open() -> Option<Lab> {
         let page = Page::open().await?;
-        let at = choose("127.0.0.1:0", false).expect("a port is free");
-        let bound = bind(at).expect("the port is still free");
-        thread::spawn(move || bound.serve());
         page.size(1440, 900).await;
-        Some(Lab { page, at })
+        Some(Lab { page, at: serve(LiveCheck::default()) })
     }
 
     /// Opens this address of the lab in a fresh page.

@@ -76,6 +76,10 @@ async fn every_counterexample_shows_its_violation() {
         page.follow(&format!("#break={name}&t=60000")).await;
         let broken = page.text("[data-lane='0'] .broken").await;
         assert!(broken.contains(mutation.killer().name()), "{name}: {broken}");
+        assert!(
+            broken.contains("at step") || broken.contains("from the start"),
+            "{name}: {broken}"
+        );
         let sentence = shown.run.verdict.sentence.replace('`', "");
         assert_eq!(page.text("#sentence").await, sentence, "{name}");
     }

@@ -11,6 +11,7 @@ use quorate_lab::scenes::{SCENES, SceneSetup, run};
 use quorate_model::lab::{save, save_pages};
 use quorate_test_support::skip::skipped;
 use quorate_tests::Page;
+use thirtyfour::Key;
 
 /// The most that all files may have together, compressed.
 const MOST: usize = 2_000_000;
@@ -122,6 +123,9 @@ async fn without_their_engine_the_pages_say_so_and_keep_their_other_rooms() {
     assert_eq!(page.evaluate("document.querySelector('.again') === null").await, true);
     page.follow("#break=HalfIsAQuorum&t=60000").await;
     assert!(page.text("[data-lane='0'] .broken").await.contains("ElectionSafety"));
+    page.press(Key::Left + "").await;
+    assert_eq!(page.evaluate("document.getElementById('result').hidden").await, true);
+    assert_eq!(page.complaints().await, Vec::<String>::new());
     page.follow("#scene=storm").await;
     page.says("quorate-lab.wasm is missing").await;
 

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use quorate_spec::{EntryId, Index, Node, NodeId, Term, Token};
+use quorate_testbed::rules::spec_functions::SpecFunction;
 
 /// What the clients know, and what they wait for.
 #[derive(Default)]
@@ -22,6 +23,19 @@ pub(crate) struct Clients {
     last_token: u64,
     /// The waiting reads by token, with their positions in the record.
     reads: BTreeMap<Token, usize>,
+    /// The reads that have their index, and wait until their server has applied that entry.
+    confirmed: Vec<ConfirmedRead>,
+}
+
+/// A read for which a lease or a majority has named an index.
+#[derive(Clone, Copy)]
+pub(crate) struct ConfirmedRead {
+    /// The read's position in the record.
+    pub(crate) number: usize,
+    pub(crate) server: NodeId,
+    pub(crate) index: Index,
+    /// The function of the specification that allowed the read.
+    pub(crate) allowed_by: SpecFunction,
 }
 
 /// A write that waits for its commit.
@@ -108,5 +122,24 @@ impl Clients {
     /// The position in the record of a read that is answered now.
     pub(crate) fn answered(&mut self, token: Token) -> Option<usize> {
         self.reads.remove(&token)
+    }
+
+    pub(crate) fn confirm(&mut self, read: ConfirmedRead) {
+        self.confirmed.push(read);
+    }
+
+    /// Takes the confirmed reads that this server can answer now. It applies an entry as soon as it
+    /// knows that the entry is committed.
+    pub(crate) fn applied(&mut self, node: &Node) -> Vec<ConfirmedRead> {
+        let is_applied = |read: &mut ConfirmedRead| {
+            read.server == node.id() && read.index <= node.commit_index()
+        };
+        self.confirmed.extract_if(.., is_applied).collect()
+    }
+
+    /// Forgets the clients of a server that crashes. They never get an answer.
+    pub(crate) fn disconnect(&mut self, server: NodeId) {
+        self.waiting.remove(&server);
+        self.confirmed.retain(|read| read.server != server);
     }
 }

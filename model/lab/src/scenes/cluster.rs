@@ -149,7 +149,7 @@ impl<'a> LaneCluster<'a> {
                 self.protocol = setup.lanes[self.lane].protocol(setup);
                 (0..self.hosts.len()).for_each(|id| self.settle(id));
             }
-            Cue::Script(number) => self.intervene(&setup.script[number].intervention),
+            Cue::Script(number) => self.intervene(number),
             Cue::Snapshot(id, index) => self.snapshot_taken(id, index),
             Cue::Write => {
                 self.write();
@@ -223,10 +223,9 @@ impl<'a> LaneCluster<'a> {
             }
         }
 
+        self.answer_applied(id);
         for answer in effects.reads {
-            if let Some(number) = self.clients.answered(answer.token) {
-                self.answer(number, id, answer.outcome.ok());
-            }
+            self.on_read_answer(id, answer);
         }
     }
 

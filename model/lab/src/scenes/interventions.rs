@@ -11,7 +11,14 @@ use super::server::Down;
 use crate::event_loop::Due;
 
 impl LaneCluster<'_> {
-    pub(crate) fn intervene(&mut self, intervention: &Intervention) {
+    /// Performs the script's event with this number, or records why it can have no effect.
+    pub(crate) fn intervene(&mut self, number: usize) {
+        let intervention = &self.setup.script[number].intervention;
+        if let Some(why) = self.obstacle(intervention) {
+            self.recorder.record.without_effect.insert(number, why);
+            return;
+        }
+
         for (from, to) in links(self.hosts.len()) {
             let Some(cut) = intervention.cuts(from, to) else { continue };
             for lost in self.network.set_cut(from, to, cut) {
@@ -51,6 +58,48 @@ impl LaneCluster<'_> {
         }
     }
 
+    /// Why the intervention can have no effect now, as a clause.
+    fn obstacle(&self, intervention: &Intervention) -> Option<String> {
+        use Intervention::{Campaign, Crash, Restart, Snapshot};
+
+        let (id, why) = match *intervention {
+            Crash(id) | Restart(id) | Snapshot(id, _) | Campaign(id) => {
+                let host = &self.hosts[id];
+                let is_writing = host.snapshot_until > self.events.now;
+                match (intervention, host.down) {
+                    (_, Some(Down::Stopped(_))) => (id, "has stopped forever"),
+                    (Restart(_), None) => (id, "is running, so it does not restart"),
+                    (Crash(_), Some(_)) => (id, "has crashed already"),
+                    (Snapshot(..), Some(_)) => (id, "is down, so it writes no snapshot"),
+                    (Snapshot(..), None) if is_writing => (id, "is writing a snapshot already"),
+                    (Campaign(_), Some(_)) => (id, "is down, so it calls no election"),
+                    _ => return None,
+                }
+            }
+            _ => return self.obstacle_of_links(intervention).map(str::to_owned),
+        };
+        Some(format!("n{id} {why}"))
+    }
+
+    fn obstacle_of_links(&self, intervention: &Intervention) -> Option<&'static str> {
+        let changes = |(from, to)| {
+            intervention.cuts(from, to).is_some_and(|cut| cut != self.network.is_cut(from, to))
+        };
+        if links(self.hosts.len()).any(changes) {
+            return None;
+        }
+
+        match intervention {
+            Intervention::HealAll => Some("no link is cut"),
+            Intervention::Heal(..) => Some("the link to heal is not cut"),
+            Intervention::Cut(..) => Some("the link is cut already"),
+            Intervention::Isolate(_) | Intervention::Split(_) | Intervention::Deafen(_) => {
+                Some("there is no further link to cut")
+            }
+            _ => None,
+        }
+    }
+
     fn ask_leaders(&mut self, input: &Input) {
         let leaders = self.leaders();
         if leaders.is_empty() {
@@ -63,16 +112,13 @@ impl LaneCluster<'_> {
 
     fn crash(&mut self, id: usize) {
         let host = &mut self.hosts[id];
-        if !host.is_up() {
-            return;
-        }
-
         host.down = Some(Down::Crashed);
         host.busy_until = 0;
         host.snapshot_until = 0;
         host.inbox.clear();
         self.events.cancel_if(|due| matches!(due, Due::Other(Cue::Snapshot(of, _)) if *of == id));
         self.events.crash(id);
+        self.clients.disconnect(node(id));
 
         self.recorder.stopped_leading(self.events.now, id as u64, None);
         self.record_state(id);
@@ -84,9 +130,6 @@ impl LaneCluster<'_> {
         let blocks = self.setup.lanes[self.lane].blocks;
         let until = self.events.now + takes * MS;
         let host = &mut self.hosts[id];
-        if !host.is_up() || host.snapshot_until > self.events.now {
-            return;
-        }
 
         let index = host.server.node.commit_index();
         let text = if blocks {
@@ -105,10 +148,6 @@ impl LaneCluster<'_> {
     fn restart(&mut self, id: usize) {
         let now = self.events.now;
         let host = &mut self.hosts[id];
-        if host.down != Some(Down::Crashed) {
-            return;
-        }
-
         let draw = mix(&[self.setup.seed, id as u64, now]);
         let moment = Moment { now: host.clock.now(now), draw };
         let broken = host.server.crash(&self.protocol, 0, moment);

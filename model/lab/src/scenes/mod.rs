@@ -18,7 +18,7 @@
 //! | `interventions` | the effect of each event of the script |
 //! | `requests`, `client` | the clients' actions; what clients know and wait for |
 //! | `record`, `view`, `words` | what the page shows; a server on the page; events in plain words |
-//! | `conclusion` | the result of a scene, in one sentence |
+//! | `story`, `conclusion` | what the script's events did; the result of a scene, in one sentence |
 //! | `run` | all lanes of a run |
 
 mod address;
@@ -35,6 +35,7 @@ mod scene;
 mod script;
 mod server;
 mod setup;
+mod story;
 mod view;
 mod words;
 
@@ -49,5 +50,6 @@ pub use run::{Cut, Quiz, SceneRun, ScriptLine, answer, apart, fingerprint, run};
 pub use scene::{SCENES, Scene, Texts};
 pub use script::{Intervention, ScriptEvent};
 pub use setup::SceneSetup;
+pub use story::StoryLine;
 pub use view::{MembersView, ServerView};
 pub use words::message;

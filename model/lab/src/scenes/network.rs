@@ -54,6 +54,10 @@ impl SceneNetwork {
         &mut self.links[from * self.servers + to]
     }
 
+    pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.links[from * self.servers + to].is_cut
+    }
+
     /// Cuts or heals one direction of a link. Returns the messages that are lost.
     pub(crate) fn set_cut(&mut self, from: usize, to: usize, cut: bool) -> Vec<InFlight> {
         let link = self.link(from, to);

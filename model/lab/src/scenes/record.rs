@@ -1,5 +1,7 @@
 //! Records what the page shows about a run. Times are in microseconds from the start of the scene.
 
+use std::collections::BTreeMap;
+
 use quorate_spec::property::ClaimSet;
 use quorate_testbed::rules::spec_functions::SpecFunction;
 use serde::{Serialize, Serializer};
@@ -43,6 +45,9 @@ pub struct LaneRecord {
     pub claims: Vec<BrokenClaim>,
     /// The totals at the end.
     pub counts: LaneTotals,
+    /// Why events of the script had no effect here, by their numbers. The story tells it.
+    #[serde(skip)]
+    pub without_effect: BTreeMap<usize, String>,
 }
 
 /// A message.
@@ -166,6 +171,9 @@ pub struct BrokenClaim {
     pub claim: &'static str,
     /// The claim in a sentence.
     pub sentence: &'static str,
+    /// The step that broke the claim, in a run with numbered steps. 0 is the start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<usize>,
 }
 
 /// The totals of a lane.
@@ -244,7 +252,7 @@ impl LaneRecorder {
         for claim in broken.iter().filter(|claim| !seen.contains(*claim)) {
             let at = self.time(now);
             let sentence = claim.entry().sentence;
-            self.record.claims.push(BrokenClaim { at, claim: claim.name(), sentence });
+            self.record.claims.push(BrokenClaim { at, claim: claim.name(), sentence, step: None });
         }
         self.seen = self.seen.union(broken);
     }

@@ -5,12 +5,14 @@ use std::ops::Range;
 
 use quorate_spec::property::reads::{lease_exclusive, lease_read_is_linearizable};
 use quorate_spec::property::{Claim, ClaimSet};
-use quorate_spec::{Index, Input};
+use quorate_spec::{Index, Input, ReadAnswer};
 use quorate_testbed::rules::guards::Guard;
 use quorate_testbed::rules::spec_functions::SpecFunction;
 
+use super::client::ConfirmedRead;
 use super::cluster::LaneCluster;
 use super::record::{ReadRecord, Tone};
+use super::script::node;
 use super::view::decides;
 
 /// The page notes that reads wait if an unanswered read has this age, in microseconds.
@@ -75,6 +77,10 @@ impl LaneCluster<'_> {
         if !host.is_up() {
             return;
         }
+        if host.busy_until > self.events.now {
+            let token = self.clients.asked(number);
+            return self.operate(id, Input::Read(token));
+        }
 
         let view = self.protocol.read_view(&host.server.node);
         match view.lease_read(host.clock.now(self.events.now)) {
@@ -83,7 +89,7 @@ impl LaneCluster<'_> {
         }
     }
 
-    /// Answers a read at once, and checks the claims about leases.
+    /// Confirms a read at once, and checks the claims about leases.
     fn read_by_lease(&mut self, number: usize, id: usize, index: Index) {
         let mut broken = ClaimSet::NONE;
         let linearizable = lease_read_is_linearizable(&self.history, index);
@@ -93,7 +99,7 @@ impl LaneCluster<'_> {
         self.recorder.record_broken(self.events.now, broken);
 
         self.hosts[id].lease_over = false;
-        self.answer(number, id, Some(index));
+        self.confirm(number, id, index, SpecFunction::LEASE_READ);
     }
 
     fn read_by_quorum(&mut self, number: usize, id: usize) {
@@ -126,31 +132,57 @@ impl LaneCluster<'_> {
         }
     }
 
-    /// Answers a read with the state after this entry. `None` means that the read has failed.
-    pub(crate) fn answer(&mut self, number: usize, id: usize, index: Option<Index>) {
+    /// The protocol has named the index of a read, or has refused the read.
+    pub(crate) fn on_read_answer(&mut self, id: usize, answer: ReadAnswer) {
+        let Some(number) = self.clients.answered(answer.token) else { return };
+        if let Ok(index) = answer.outcome {
+            return self.confirm(number, id, index, SpecFunction::of_guard(Guard::confirms_round));
+        }
+
+        self.recorder.record.reads[number].answered = Some(self.page_time());
+        self.note(Some(id), Tone::Good, &format!("n{id} no longer leads, so the read fails."));
+    }
+
+    /// Lets a read wait until its server has applied this index, as a real node does (thesis §6.4).
+    fn confirm(&mut self, number: usize, id: usize, index: Index, allowed_by: SpecFunction) {
+        let server = node(id);
+        self.clients.confirm(ConfirmedRead { number, server, index, allowed_by });
+        self.answer_applied(id);
+
         let node = &self.hosts[id].server.node;
-        let committed = &self.history.committed;
-        let value = index.map(|index| self.clients.value(node, index, committed));
+        let is_member = self.protocol.configuration(node).is_member(server);
+        if node.commit_index() < index && !is_member {
+            let text = format!("n{id} is not a member and receives no entries, so its reads wait.");
+            self.note(Some(id), Tone::Good, &text);
+        }
+    }
+
+    /// Answers the confirmed reads whose index the server has applied.
+    pub(crate) fn answer_applied(&mut self, id: usize) {
+        for read in self.clients.applied(&self.hosts[id].server.node) {
+            self.answer(id, read);
+        }
+    }
+
+    fn answer(
+        &mut self,
+        id: usize,
+        ConfirmedRead { number, index, allowed_by, .. }: ConfirmedRead,
+    ) {
+        let node = &self.hosts[id].server.node;
+        let value = self.clients.value(node, index, &self.history.committed);
 
         let answered = Some(self.page_time());
         let read = &mut self.recorder.record.reads[number];
-        let stale = value.is_some_and(|value| value < read.newest);
         let newest = read.newest;
-        *read = ReadRecord { answered, value, stale, ..read.clone() };
+        let stale = value < newest;
+        *read = ReadRecord { answered, value: Some(value), stale, ..read.clone() };
 
-        match value {
-            Some(value) if stale => {
-                let text = format!(
-                    "n{id} answers a read with {value}, but {newest} is committed: a stale read."
-                );
-                self.note_with_source(Some(id), Tone::Bad, &text, SpecFunction::LEASE_READ);
-            }
-            None => self.note(
-                Some(id),
-                Tone::Good,
-                &format!("n{id} no longer leads, so the read fails."),
-            ),
-            Some(_) => {}
+        if stale {
+            let text = format!(
+                "n{id} answers a read with {value}, but {newest} is committed: a stale read."
+            );
+            self.note_with_source(Some(id), Tone::Bad, &text, allowed_by);
         }
     }
 }

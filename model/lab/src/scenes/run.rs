@@ -10,6 +10,7 @@ use super::network::links;
 use super::record::{LaneRecord, Tone};
 use super::scene::{QuizTemplate, QuizTime, Texts};
 use super::setup::SceneSetup;
+use super::story::{StoryLine, story};
 
 /// A completed run, as the page receives it.
 #[derive(Serialize, Debug)]
@@ -22,6 +23,10 @@ pub struct SceneRun {
     pub settings: SceneSetup,
     /// The script's events, in order of time.
     pub script: Vec<ScriptLine>,
+    /// What the script's events did. It follows from the rest, so the fingerprint leaves it out, and
+    /// its words can change without outdating a link.
+    #[serde(skip)]
+    pub story: Vec<StoryLine>,
     /// The cut links, with the period of each cut.
     pub cuts: Vec<Cut>,
     /// The lanes.
@@ -45,7 +50,8 @@ pub struct ScriptLine {
     pub text: String,
 }
 
-/// A link that is cut in one direction. Times are in microseconds.
+/// A link that is cut in one direction. Times are in microseconds. A cut that is never healed lasts
+/// `until` the end of the run, and includes that moment.
 #[derive(Serialize, Debug)]
 #[allow(missing_docs, reason = "plain")]
 pub struct Cut {
@@ -118,6 +124,7 @@ pub fn run(setup: &SceneSetup) -> SceneRun {
         address: setup.address(),
         settings: setup.clone(),
         script: script.collect(),
+        story: story(setup, &lanes),
         cuts: cuts(setup),
         apart: apart(&lanes),
         ask,
@@ -174,7 +181,8 @@ impl SceneRun {
     pub fn json(&self) -> String {
         let text = self.text();
         let fingerprint = fingerprint(text.as_bytes());
-        format!("{{\"fingerprint\":\"{fingerprint}\",{}", &text[1..])
+        let story = serde_json::to_string(&self.story).expect("the keys of a story are strings");
+        format!("{{\"fingerprint\":\"{fingerprint}\",\"story\":{story},{}", &text[1..])
     }
 
     fn text(&self) -> String {
@@ -208,7 +216,7 @@ fn cuts(setup: &SceneSetup) -> Vec<Cut> {
             let open = cuts.iter().position(same);
             match (event.intervention.cuts(from, to), open) {
                 (Some(true), None) => cuts.push(Cut { from, to, at, until: end }),
-                (Some(false), Some(open)) => cuts[open].until = at,
+                (Some(false), Some(open)) => cuts[open].until = at.min(end - 1),
                 _ => {}
             }
         }
