@@ -20,7 +20,7 @@ use quorate_test_support::manual;
 const WAITS: &str = "Press Ctrl-C to stop.";
 
 /// The number of commands that run here. It reveals a page or a block that is no longer found.
-const COMMANDS: usize = 38;
+const COMMANDS: usize = 39;
 
 /// How a command begins, and the program that it runs.
 const PROGRAMS: [(&str, &str); 4] = [
@@ -83,7 +83,8 @@ fn printed(example: &Example, folder: &Path) -> Option<String> {
         true => root().join(word).display().to_string(),
         false => word.to_owned(),
     };
-    let words: Vec<String> = rest.split_whitespace().map(in_repository).collect();
+    let words = rest.split_whitespace().map(|word| in_repository(word.trim_matches('\'')));
+    let words: Vec<String> = words.collect();
     let mut arguments: Vec<&str> = words.iter().map(String::as_str).collect();
     if let Some(mutant) = &example.mutant {
         // The mutant says itself which claim it breaks.

@@ -7,6 +7,8 @@ const answers = new Map();
 let view = {served: null, path: [], at: 0, next: [], refused: [], svg: ''};
 let latest = 0;
 let instance = null;
+/** The module link.js, from the first load on. */
+let links = null;
 
 /** Creates an element with text or children. Text is never interpreted as markup. */
 function make(tag, className, ...children) {
@@ -26,7 +28,8 @@ function following(indices) {
 
 /** Forgets the states of an earlier start of the program, which may have had another model. */
 async function forgetOtherInstance() {
-  const present = await (await fetch('/quorate/.instance')).text();
+  const present = await links.instance();
+  if (present === null) throw new Error('no answer');
   if (present !== instance) answers.clear();
   instance = present;
 }
@@ -43,7 +46,7 @@ function askAhead(served, indices) {
 async function ask(address) {
   try {
     const answer = await fetch(address);
-    if (!answer.ok) return {steps: [], refused: [], svg: ''};
+    if (!answer.ok) throw new Error(address + ' has the status ' + answer.status);
     const all = await answer.json();
     const steps = all.filter((step) => step.state).map((step) => ({
       index: step.actionIndex,
@@ -58,120 +61,90 @@ async function ask(address) {
   }
 }
 
-/** The parts of a link: the path, and what the link was made for. */
-function parse(hash) {
-  const [route, query] = hash.replace(/^#/, '').split('?');
-  const parts = route.split('/').filter((part) => part !== '');
-  const known = parts.shift() === 'steps' && parts.every((part) => /^\d+$/.test(part));
-  return {known, indices: parts.map(Number), asked: new URLSearchParams(query || '')};
-}
+const indicesOf = (path) => path.map((item) => item.index);
 
 function linkTo(path, selected) {
-  const {served} = view;
-  const asked = new URLSearchParams({slice: served.slice});
-  if (served.kind !== 'slice') asked.set('kind', served.kind);
-  if (served.mutant) asked.set('mutant', served.mutant.name);
-  if (selected < path.length - 1) asked.set('at', selected);
-  asked.set('state', path[path.length - 1].state.fingerprint);
-  return '#/steps/' + path.map((item) => item.index).join('/') + '?' + asked;
+  const more = selected < path.length - 1 ? {at: selected} : {};
+  return links.written(view.served, indicesOf(path), path.at(-1).state.fingerprint, more);
 }
 
-const name = (kind, slice, mutant) =>
-  (kind === 'actors' ? 'the actors of ' : '') + (kind === 'trace' ? 'trace ' : 'slice ') + slice +
-  (mutant ? ' with mutant ' + mutant : kind === 'trace' ? '' : ' under the sound rules');
-
-/** Whether the link has lost its end. Each link to a step ends with the fingerprint of its state. */
-function isCutShort({indices, asked}, {fingerprint}) {
-  const isBareStart = indices.length <= 1 && asked.size === 0;
-  return !isBareStart && (asked.get('state') ?? '').length < fingerprint.length;
+/** The first state for a link. Another Explorer may have served the link's model at another position. */
+function startOf(link, starts) {
+  const named = starts[link.path?.[0]];
+  if (isBareStart(link)) return named ?? starts[0];
+  return [named, ...starts].find((start) => start && links.fits(link, start.state.served)) ?? starts[0];
 }
 
-/** Why the page cannot follow this link at all, or null. */
-function objection(link, start) {
-  if (!link.known) return 'This link is not valid, or is incomplete. You see the start.';
-  if (isCutShort(link, start)) return 'This link is incomplete: copy all of it again. You see the start.';
-  return misfit(link.asked, start.served);
+const isBareStart = ({path, asked}) => path !== null && path.length <= 1 && asked.size === 0;
+
+/** The steps of a link as far as they exist, the selected one, and what is wrong with the link. */
+async function resolve(link, starts) {
+  const start = startOf(link, starts);
+  if (isBareStart(link)) return {path: [start], selected: 0, complaint: null};
+  const refusal = links.objection(link, start.state.served);
+  if (refusal) return {path: [starts[0]], selected: 0, complaint: refusal};
+
+  const path = [start];
+  askAhead(start.state.served, link.path);
+  for (const index of link.path.slice(1)) {
+    const found = (await following(indicesOf(path))).steps.find((item) => item.index === index);
+    if (!found) break;
+    path.push(found);
+  }
+
+  const last = path.length - 1;
+  const selected = Number(link.asked.get('at') ?? last);
+  const complaint = links.outdated(link, last, path[last].state.fingerprint);
+  if (path[selected]) return {path, selected, complaint};
+  return {path, selected: last, complaint: complaint ?? ['This link selects a step that it does not have. You see its last step.']};
 }
 
-/** Why this link does not match what is being explored, or null. */
-function misfit(asked, served) {
-  if (!asked.has('slice')) return null;
-  const kind = asked.get('kind') || 'slice';
-  const [slice, mutant] = [asked.get('slice'), asked.get('mutant')];
-  const same = kind === served.kind && slice === served.slice &&
-    (mutant || null) === (served.mutant ? served.mutant.name : null);
-  if (same) return null;
-  const here = name(served.kind, served.slice, served.mutant && served.mutant.name);
-  const command = 'quorate-model explore ' + slice + (mutant ? ' --mutant ' + mutant : '') +
-    (kind === 'actors' ? ' --actors' : '');
-  const plain = [slice, mutant || ''].every((part) => /^[\w-]*$/.test(part));
-  const how = kind === 'trace' || !plain ? '' : ' To open the link, run: ' + command;
-  return 'This link was made for ' + name(kind, slice, mutant) + ', but this Explorer was started for ' +
-    here + '. You see the start of that.' + how;
-}
-
-/** Follows the link as far as it leads. */
+/** Shows what the address names. */
 async function load() {
   const mine = ++latest;
+  document.body.dataset.loading = 'true';
   try {
+    links ??= await import('./link.js');
     await forgetOtherInstance();
     const {steps: starts} = await following([]);
     const {trace, sources} = starts[0].state.served;
-    if (!location.hash) history.replaceState(null, '', trace || '#/steps/0');
-    const link = parse(location.hash);
-    const {indices, asked} = link;
-    const named = starts[indices[0]] || starts[0];
-    let complaint = objection(link, named.state);
-    const fits = complaint === null;
-    const start = fits ? named : starts[0];
-    const served = {...start.state.served, sources};
-    const path = [start];
-    const wanted = fits ? indices : [0];
-    if (wanted.length > 0 && wanted[0] !== start.index) {
-      complaint = 'This link begins at state ' + wanted[0] + ', but there is only state 0' +
-        (starts.length > 1 ? ' to ' + (starts.length - 1) : '') + '. You see the start.';
-    } else {
-      askAhead(served, wanted);
-      for (let i = 1; i < wanted.length; i++) {
-        const {steps} = await following(path.map((item) => item.index));
-        const found = steps.find((item) => item.index === wanted[i]);
-        if (!found) {
-          complaint = 'Step ' + i + ' of this link does not exist here. The link may have been made for ' +
-            'another version of the specification. You see the last state that exists, after step ' + (i - 1) + '.';
-          break;
-        }
-        path.push(found);
-      }
-    }
-    const reached = path[path.length - 1].state.fingerprint;
-    if (complaint === null && asked.has('state') && asked.get('state') !== reached) {
-      complaint = 'This link was made for another version of the specification, in which the same ' +
-        'steps led to another state.';
-    }
-    let selected = fits && asked.has('at') ? Number(asked.get('at')) : path.length - 1;
-    if (!(selected >= 0 && selected < path.length)) selected = path.length - 1;
-    const [here, end] = await Promise.all([path.slice(0, selected + 1), path].map((way) => following(way.map((item) => item.index))));
+    const link = links.parse(location.hash || trace || '#/steps/0');
+    if (link.asked.get('page') === 'stateright') return location.replace('/stateright/' + location.hash);
+
+    const {path, selected, complaint} = await resolve(link, starts);
+    const [here, end] = await Promise.all([path.slice(0, selected + 1), path].map((way) => following(indicesOf(way))));
     if (mine !== latest) return;
-    pending = null;
-    const tours = starts.slice(1).map(({state}) => state.served);
-    view = {served, tours, path, at: selected, next: here.steps, refused: here.refused, svg: end.svg};
+    const [home, ...tours] = starts.map(({state}) => state.served);
+    view = {served: {...path[0].state.served, sources}, home, tours, path, at: selected, next: here.steps, refused: here.refused, svg: end.svg};
+    if (!location.hash || isBareStart(link)) history.replaceState(null, '', linkTo(path, selected));
+
     const list = ['next', 'path'].find((id) => at(id).contains(document.activeElement));
     show(complaint);
     // The lists are built again, so restore the focus to the list that had it.
-    if (list) (at(list).querySelector('[aria-current], #next a') || at(list)).focus();
+    if (list) (at(list).querySelector('[aria-current], #next a') || at(list)).focus({preventScroll: true});
   } catch (error) {
-    pending = null;
-    if (mine !== latest) return;
-    // A request that fails gives a TypeError, and so does a mistake in this script.
-    const isStopped = await forgetOtherInstance().then(() => false, () => true);
-    complain(isStopped ? 'The Explorer does not answer. Start quorate-model explore again, then reload this page.' :
-      'This step cannot be shown (' + error.message + '). See the output of quorate-model.');
+    if (mine === latest) await fail(error, mine);
+  } finally {
+    if (mine === latest) {
+      pending = null;
+      document.body.dataset.loading = 'false';
+    }
   }
 }
 
-function complain(text) {
-  at('message').hidden = !text;
-  at('message').textContent = text || '';
+/** Says why a load has failed. If the program has stopped, loads again when it answers. */
+async function fail(error, turn) {
+  // A request that fails gives a TypeError, and so does a mistake in this script.
+  if (!links || await links.instance() !== null) {
+    return complain(['This step cannot be shown (' + error.message + '). See the output of quorate-model.']);
+  }
+  complain([links.STOPPED]);
+  links.answersAgain().then(() => turn === latest && load());
+}
+
+function complain(parts) {
+  at('message').hidden = !parts;
+  at('message').replaceChildren(...parts ?? []);
 }
 
 /** The selected step before it is shown. Fast key presses continue from here. */
@@ -219,8 +192,10 @@ function showHeader() {
   document.title = served.slice + ' · step ' + view.at + ' of ' + (view.path.length - 1) + ' · Quorate Explorer';
   const about = served.about.charAt(0).toUpperCase() + served.about.slice(1);
   at('about').textContent = about + '. Bounds: ' + served.bounds + '.';
-  at('stock').hidden = served.kind === 'trace';
-  at('stateright').href = '/stateright/from' + view.path.slice(0, view.at + 1).map(({index}) => '/' + index).join('');
+  // Stateright's page has only the model for which the Explorer was started.
+  const here = linkTo(view.path.slice(0, view.at + 1), view.at);
+  at('stock').hidden = served.kind === 'trace' || !links.fits(links.parse(here), view.home);
+  at('stateright').href = here.replace('#/steps', '/stateright/from');
   at('tour').hidden = !served.tour;
   const back = make('a', '', 'Back to the start of the slice');
   back.href = '#/steps/0';

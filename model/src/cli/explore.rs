@@ -13,7 +13,7 @@ use quorate_checker::state_space::model::SliceModel;
 use quorate_lab::simulation::{SimulationTrace, run_as_in};
 use quorate_model::explorer::{
     ActorWalk, Imported, ImportedRoute, Page, SavedWalk, SliceWalk, TraceWalk, ViolationStory,
-    choose, import,
+    choose, import, import_link,
 };
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::guards::Guards;
@@ -56,6 +56,9 @@ pub(super) struct Arguments {
     /// file of a node that `--verify` has stopped
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
+    /// Open a link that an Explorer has made, with the model that the link names. Put it in single quotes
+    #[arg(long, value_name = "LINK", conflicts_with_all = ["trace", "claim", "steps", "with"])]
+    link: Option<String>,
     /// Write the path to the violation to a file instead of opening it: a regression scenario if
     /// the name ends in .scenario, ITF if it ends in .itf.json, or else JSON. `-` is standard output
     #[arg(long, value_name = "FILE", conflicts_with = "address")]
@@ -88,6 +91,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<u8, Usage> {
     super::writable(&arguments.export)?;
     if let Some(file) = &arguments.trace {
         return open_file(file, arguments);
+    }
+    if let Some(link) = &arguments.link {
+        return open_link(link, arguments);
     }
 
     let claim = arguments.claim.as_deref().map(claim_named).transpose()?;
@@ -306,7 +312,8 @@ fn open_links(
     finish(vec![walk], &actions, "The last step", to)
 }
 
-fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
+/// Refuses the arguments that describe a run, because this file or link has its own.
+fn refuse_description(source: &str, arguments: &Arguments) -> Result<(), Usage> {
     let others = [
         (arguments.slice.is_some(), "the slice"),
         (arguments.mutant.is_some(), "--mutant"),
@@ -316,8 +323,23 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
     let others: Vec<_> = others.iter().filter(|(given, _)| *given).map(|(_, what)| *what).collect();
     if !others.is_empty() {
         let others = others.join(" and ");
-        return Err(Usage(format!("the trace file already says what to run: leave out {others}")));
+        return Err(Usage(format!("{source} already says what to run: leave out {others}")));
     }
+    Ok(())
+}
+
+fn open_link(link: &str, arguments: &Arguments) -> Result<u8, Usage> {
+    refuse_description("the link", arguments)?;
+    let refused = |why| Usage(format!("the link cannot be opened: {why}"));
+    let (run, page) = import_link(link).map_err(refused)?;
+
+    let to = destination(arguments)?;
+    let page = if arguments.stateright { Page::Stateright } else { page };
+    open_imported("the link", "link", "", run, &Destination { page, ..to })
+}
+
+fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
+    refuse_description("the trace file", arguments)?;
 
     let shown = file.display();
     // Read the file first, because serving may change the working directory.
@@ -337,8 +359,20 @@ fn open_file(file: &Path, arguments: &Arguments) -> Result<u8, Usage> {
 
 /// Opens the text of the file at the path `shown`.
 fn open_text(shown: &str, name: &str, text: &str, to: &Destination) -> Result<u8, Usage> {
+    let run = import(text).map_err(|why| Usage(format!("{shown}: {why}")))?;
+    open_imported(shown, name, text, run, to)
+}
+
+/// Opens the run that was imported from this text.
+fn open_imported(
+    shown: &str,
+    name: &str,
+    text: &str,
+    run: Imported,
+    to: &Destination,
+) -> Result<u8, Usage> {
     let refused = |why| Usage(format!("{shown}: {why}"));
-    match import(text).map_err(refused)? {
+    match run {
         Imported::Route(ImportedRoute {
             slice,
             mutation,

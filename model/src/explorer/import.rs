@@ -4,6 +4,8 @@
 //! with the exported one. So it shows what the protocol does, whatever else the file says. If the present
 //! rules lead to another state, the import tries those of earlier releases.
 
+use std::sync::Arc;
+
 use quorate_checker::cluster::saved::{MARK, SavedRun};
 use quorate_checker::search::shortest::Trace;
 use quorate_checker::slices;
@@ -16,8 +18,10 @@ use serde_json::Value;
 use super::actors::ActorWalk;
 use super::link;
 use super::replays::{DatedRoute, WalkTrace};
+use super::routes::Page;
 use super::scenario::Regression;
 use super::slice::SliceWalk;
+use super::stock_page::stock_page;
 use super::walk::Walk;
 
 /// What a file contains.
@@ -116,35 +120,95 @@ fn read_export(file: &Value) -> Result<Imported, String> {
         });
     }
 
-    let slice = slices::named(name).ok_or_else(|| format!("there is no slice {name:?}"))?;
-    let mutant = |name| Mutation::named(name).ok_or_else(|| format!("there is no mutant {name:?}"));
-    let mutation = served["mutant"]["name"].as_str().map(mutant).transpose()?;
-    let actors = kind == "actors";
-
     let states = file["path"].as_array().into_iter().flatten();
     let passed = Vec::from_iter(states.filter_map(|it| it["state"]["fingerprint"].as_str()));
-    let found = if actors {
-        exported(|release| ActorWalk::as_in(&slice, mutation, release), link, &passed)
-    } else {
-        exported(|release| Some(SliceWalk::as_in(slice, mutation, release)), link, &passed)
-    };
-    let (DatedRoute { release, route }, reversed) = found.ok_or(OUTDATED)?;
+    let model = NamedModel::of(name, served["mutant"]["name"].as_str(), kind == "actors")?;
+    let route = model.route(link, &passed).ok_or(OUTDATED)?;
 
-    let remark = reversed.into_iter().map(corrected).reduce(|first, next| first + " " + &next);
-    let slice = slice.into();
-    Ok(Imported::Route(ImportedRoute {
-        slice,
-        mutation,
-        claim: None,
-        expected: served["claim"]
-            .as_str()
-            .or(served["mutant"]["claim"].as_str())
-            .and_then(claim_named),
-        actors,
-        route,
-        release,
-        remark,
-    }))
+    let expected = served["claim"].as_str().or(served["mutant"]["claim"].as_str());
+    Ok(Imported::Route(ImportedRoute { expected: expected.and_then(claim_named), ..route }))
+}
+
+/// Reads a link to either page, with or without the address before its `#`. Also returns that page.
+///
+/// # Errors
+/// If the link is incomplete or outdated, or lacks its run.
+pub fn import_link(text: &str) -> Result<(Imported, Page), String> {
+    let link = text.find('#').map_or(text, |hash| &text[hash..]);
+    let part = |key| link::part(link, key);
+    let (Some(steps), Some(name), Some(_)) = (link::indices(link), part("slice"), part("state"))
+    else {
+        return Err("it is incomplete: copy all of it again, and put it in single quotes".into());
+    };
+
+    let kind = part("kind");
+    if kind.as_deref() == Some("trace") {
+        let source = part("from").ok_or(
+            "it belongs to a recorded run: repeat the command that printed it, such as \
+             `explore --trace FILE`",
+        )?;
+        return Ok((Imported::Within { name, source, link: link.into() }, Page::Quorate));
+    }
+
+    let model =
+        NamedModel::of(&name, part("mutant").as_deref(), kind.as_deref() == Some("actors"))?;
+    let (own, page) = match part("page").as_deref() {
+        Some("stateright") => (model.link_back(&steps), Page::Stateright),
+        _ => (Some(link.to_owned()), Page::Quorate),
+    };
+    let own = own.filter(|own| link::part(own, "state") == part("state"));
+    let route = own.and_then(|own| model.route(&own, &[])).ok_or(
+        "its steps do not lead to its state. Copy all of it again, or open it with the version \
+         that made it",
+    )?;
+    Ok((Imported::Route(route), page))
+}
+
+/// The model that an export or a link names.
+struct NamedModel {
+    slice: Slice,
+    mutation: Option<Mutation>,
+    actors: bool,
+}
+
+impl NamedModel {
+    fn of(name: &str, mutant: Option<&str>, actors: bool) -> Result<NamedModel, String> {
+        let slice = slices::named(name).ok_or_else(|| format!("there is no slice {name:?}"))?;
+        let named =
+            |name| Mutation::named(name).ok_or_else(|| format!("there is no mutant {name:?}"));
+        Ok(NamedModel { slice, mutation: mutant.map(named).transpose()?, actors })
+    }
+
+    /// The run of a link to Quorate's page. It should pass through these fingerprints.
+    fn route(&self, link: &str, passed: &[&str]) -> Option<ImportedRoute> {
+        let NamedModel { slice, mutation, actors } = *self;
+        let (DatedRoute { release, route }, reversed) = if actors {
+            exported(|release| ActorWalk::as_in(&slice, mutation, release), link, passed)?
+        } else {
+            exported(|release| Some(SliceWalk::as_in(slice, mutation, release)), link, passed)?
+        };
+
+        let remark = reversed.into_iter().map(corrected).reduce(|first, next| first + " " + &next);
+        Some(ImportedRoute {
+            slice: slice.into(),
+            mutation,
+            claim: None,
+            expected: None,
+            actors,
+            route,
+            release,
+            remark,
+        })
+    }
+
+    /// The link to Quorate's page, for a path on Stateright's page.
+    fn link_back(&self, path: &[usize]) -> Option<String> {
+        if self.actors {
+            return stock_page(Arc::new(ActorWalk::of(&self.slice, self.mutation)?))?
+                .link_back(path);
+        }
+        stock_page(Arc::new(SliceWalk::of(self.slice, self.mutation)))?.link_back(path)
+    }
 }
 
 /// The run that a link names, and the claims on which the link has an outdated verdict. Other rules can reach
@@ -186,14 +250,13 @@ fn path<W: Walk>(
     link: &str,
     reversed: &mut Vec<Claim>,
 ) -> Option<WalkTrace<W>> {
-    let (_, query) = link.split_once('?')?;
-    let fingerprint = query.split('&').find_map(|part| part.strip_prefix("state="))?;
+    let fingerprint = link::part(link, "state")?;
     let mut route = link::indices(link)?;
 
     (0..initial.len()).find_map(|start| {
         route[0] = start;
         let trace = Trace::follow(&route, initial, |state| walk.steps(state)).ok()?;
-        *reversed = link::corrections(walk, trace.end(), fingerprint)?;
+        *reversed = link::corrections(walk, trace.end(), &fingerprint)?;
         Some(trace)
     })
 }

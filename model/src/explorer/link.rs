@@ -3,33 +3,65 @@
 
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::released::CORRECTED_CLAIMS;
+use quorate_testbed::server::narrate::joined;
 
+use super::routes::Page;
 use super::view;
 use super::walk::{PageHeader, Walk};
+
+/// The parts of a link that say what it shows, apart from the path.
+const IDENTITY: [&str; 4] = ["slice", "kind", "mutant", "state"];
 
 /// The part of the link after the address: the path to the state after these actions, what is being
 /// explored, and the state's fingerprint. `None` if an action is not possible.
 #[must_use]
 pub fn hash<W: Walk>(walk: &W, header: &PageHeader, actions: &[W::Action]) -> Option<String> {
-    let mut state = walk.initial();
-    let mut path = header.position.to_string();
-    for action in actions {
-        let steps = walk.steps(&state);
-        let index = steps.iter().position(|(other, _)| other == action)?;
-        path.push_str(&format!("/{index}"));
-        state = steps[index].1.clone();
-    }
+    hash_from(walk, header, walk.initial(), actions)
+}
 
-    let fingerprint = fingerprint(walk, &state);
-    let mut hash = format!("#/steps/{path}?slice={}", escaped(&header.slice));
-    if header.kind != "slice" {
-        hash.push_str(&format!("&kind={}", header.kind));
+/// The same for a run that begins in this state.
+pub(super) fn hash_from<W: Walk>(
+    walk: &W,
+    header: &PageHeader,
+    mut state: W::State,
+    actions: &[W::Action],
+) -> Option<String> {
+    let mut path = vec![header.position];
+    for action in actions {
+        let mut steps = walk.steps(&state);
+        let index = steps.iter().position(|(other, _)| other == action)?;
+        path.push(index);
+        (_, state) = steps.swap_remove(index);
     }
-    if let Some(mutant) = &header.mutant {
-        hash.push_str(&format!("&mutant={}", escaped(mutant.name)));
-    }
-    hash.push_str(&format!("&state={fingerprint}"));
-    Some(hash)
+    Some(written(header, Page::Quorate, &path, &fingerprint(walk, &state)))
+}
+
+/// The hash for a path in the numbers of this page. `model/ui/link.js` writes the same.
+pub(super) fn written(header: &PageHeader, page: Page, path: &[usize], state: &str) -> String {
+    // The source of a recorded run is a whole file, or else one line that begins with the run's name.
+    let is_short = |it: &&str| it.starts_with(&format!("{} ", header.slice)) && !it.contains('\n');
+    let parts = [
+        ("slice", Some(&*header.slice)),
+        ("kind", Some(header.kind).filter(|kind| *kind != "slice")),
+        ("mutant", header.mutant.as_ref().map(|mutant| mutant.name)),
+        ("from", header.source.as_deref().filter(is_short)),
+        ("page", (page == Page::Stateright).then_some("stateright")),
+        // This has a fixed length and comes last, so a page notices each cut.
+        ("state", Some(state)),
+    ];
+    let parts = parts.iter().filter_map(|(key, it)| Some(format!("{key}={}", escaped((*it)?))));
+    format!("#/steps/{}?{}", joined(path, "/"), joined(parts, "&"))
+}
+
+/// The value of a part of a link's query.
+pub(super) fn part(link: &str, key: &str) -> Option<String> {
+    let (_, query) = link.split_once('?')?;
+    unescaped(query.split('&').find_map(|part| part.strip_prefix(key)?.strip_prefix('='))?)
+}
+
+/// Whether both links name the same state of the same model.
+pub(super) fn is_same_state(one: &str, other: &str) -> bool {
+    IDENTITY.iter().all(|key| part(one, key) == part(other, key))
 }
 
 pub(super) fn fingerprint<W: Walk>(walk: &W, state: &W::State) -> String {
@@ -88,4 +120,17 @@ fn escaped(name: &str) -> String {
         }
     }
     text
+}
+
+/// Reverses [`escaped`]. A browser also writes a space as `+`.
+fn unescaped(text: &str) -> Option<String> {
+    let text = text.replace('+', " ");
+    let mut pieces = text.split('%');
+    let mut bytes = Vec::from(pieces.next()?);
+    for piece in pieces {
+        let (code, rest) = piece.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(code, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok()
 }

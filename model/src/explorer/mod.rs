@@ -60,7 +60,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread;
 
-use quorate_testbed::server::narrate::joined;
 use stateright::Model;
 
 pub use actors::ActorWalk;
@@ -73,7 +72,7 @@ pub use explored::{Choice, Explored, drawing};
 pub use export::{explain, export};
 
 pub(crate) use guards::GUARDS_CHECKED;
-pub use import::{Imported, ImportedRoute, actions_of, import};
+pub use import::{Imported, ImportedRoute, actions_of, import, import_link};
 pub use itf::itf;
 pub use link::{follow, hash};
 pub use one_server::OneServerWalk;
@@ -117,8 +116,9 @@ pub fn stateright_link<W: Walk>(
     actions: &[W::Action],
 ) -> Option<String> {
     let hash = hash(&**walk, &walk.header(), actions)?;
-    let path = stock_page(Arc::clone(walk))?.path_of(walk, &link::indices(&hash)?)?;
-    Some(format!("{}#/steps/{}", url(at), joined(path, "/")))
+    let page = stock_page(Arc::clone(walk))?;
+    let path = page.path_of(walk, &link::indices(&hash)?)?;
+    Some(format!("{}{}", url(at), page.link(&path)?))
 }
 
 /// Why the Explorer cannot start, and what to do.

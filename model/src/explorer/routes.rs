@@ -54,7 +54,8 @@ impl<W: Walk> Routes<W> {
     }
 
     pub(super) fn of<'a>(&'a self, path: &'a str) -> Route<'a> {
-        let path = path.split('?').next().unwrap_or_default().trim_start_matches('/');
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
+        let path = path.trim_start_matches('/');
         let (page, path) = match path.split_once('/') {
             Some(("quorate", rest)) => (Page::Quorate, rest),
             Some(("stateright", rest)) => (Page::Stateright, rest),
@@ -63,14 +64,7 @@ impl<W: Walk> Routes<W> {
 
         let steps = path.strip_prefix("from").map(|it| link::indices(&format!("#/steps{it}")));
         match (page, steps) {
-            (Page::Quorate, Some(steps)) => {
-                let hash = steps.and_then(|steps| self.stock()?.link_back(&steps));
-                Route::Redirect(format!("/quorate/{}", hash.as_deref().unwrap_or("#/steps/0")))
-            }
-            (Page::Stateright, Some(steps)) => {
-                let path = steps.and_then(|steps| self.stock_path(&steps)).unwrap_or(vec![0]);
-                Route::Redirect(format!("/stateright/#/steps/{}", joined(path, "/")))
-            }
+            (_, Some(steps)) => self.cross_to(page, &steps.unwrap_or_default(), query),
             (Page::Quorate, None) if path == ".instance" => Route::Json(self.instance.clone()),
             (Page::Quorate, None) => match page::FILES.iter().find(|(name, ..)| *name == path) {
                 Some((_, kind, content)) => Route::File(kind, content),
@@ -78,6 +72,29 @@ impl<W: Walk> Routes<W> {
             },
             (Page::Stateright, None) => self.of_stock(path).unwrap_or(Route::NotFound),
         }
+    }
+
+    /// Leads to this page, from a link of the other page. If the link's query names another model or state,
+    /// this leads back to the other page, which says what is wrong.
+    fn cross_to(&self, page: Page, steps: &[usize], query: &str) -> Route<'_> {
+        let (to, from, hash) = match page {
+            Page::Quorate => {
+                ("quorate", "stateright", self.stock().and_then(|stock| stock.link_back(steps)))
+            }
+            Page::Stateright => {
+                let hash = self.stock_path(steps).and_then(|path| self.stock()?.link(&path));
+                ("stateright", "quorate", hash)
+            }
+        };
+
+        let query = query.replace(|letter: char| !letter.is_ascii_graphic(), "");
+        let asked = format!("#/steps/{}?{query}", joined(steps, "/"));
+        Route::Redirect(match hash {
+            Some(hash) if query.is_empty() || link::is_same_state(&hash, &asked) => {
+                format!("/{to}/{hash}")
+            }
+            _ => format!("/{from}/{asked}"),
+        })
     }
 
     /// The path on Stateright's page for a path on Quorate's page. `None` for a tour with another model.
@@ -110,25 +127,13 @@ impl<W: Walk> Routes<W> {
 
         let server = page.server()?;
         Some(match path {
-            "" => Route::Edit(server, path, "text/html", Box::new(with_link)),
-            "app.js" => Route::Edit(server, path, "text/javascript", Box::new(adapted)),
+            "" => Route::Edit(server, path, "text/html", Box::new(page::stock_html)),
+            "app.js" => Route::Edit(server, path, "text/javascript", Box::new(page::stock_script)),
+            "stock.js" => Route::File("text/javascript", page::STOCK),
+            "link.js" => Route::File("text/javascript", page::LINK),
             "app.css" => Route::Edit(server, path, "text/css", Box::new(styled)),
             ".status" => Route::Edit(server, path, "application/json", Box::new(completed)),
             _ => Route::Relay(server, path),
         })
     }
-}
-
-/// Stateright's page with a link to the same state on Quorate's page.
-fn with_link(page: &str) -> String {
-    let links = r#"<span class="header-links-container">"#;
-    let link = r#"<a id="quorate" href="/quorate/"
-        data-bind="attr: {href: '/quorate/from' + selectedStep().path}">This state on Quorate's page</a>"#;
-    page.replacen(links, &format!("{links}{link}"), 1).replacen(r#"href="/""#, r#"href=".""#, 1)
-}
-
-/// Stateright's script, so that it also works below `/stateright/`, and shows its errors.
-fn adapted(script: &str) -> String {
-    let relative = script.replace("fetch(`/.", "fetch(`.").replace("fetch('/.", "fetch('.");
-    relative + include_str!("../../ui/stock.js")
 }

@@ -24,6 +24,7 @@ use stateright::{Expectation, Model, Property};
 use super::explored::drawing;
 use super::link;
 use super::path::{PathState, PathStep};
+use super::routes::Page;
 use super::stock::{Quorate, Searched};
 use super::walk::Walk;
 
@@ -35,6 +36,9 @@ pub trait StockPage<W>: Send + Sync {
     /// The path on this page, for the path of a walk on Quorate's page.
     fn path_of(&self, walk: &W, steps: &[usize]) -> Option<Vec<usize>>;
 
+    /// The hash of the link to a path of this page.
+    fn link(&self, path: &[usize]) -> Option<String>;
+
     /// The hash of the link to Quorate's page, for a path of this page.
     fn link_back(&self, path: &[usize]) -> Option<String>;
 
@@ -42,6 +46,7 @@ pub trait StockPage<W>: Send + Sync {
     fn states(&self, path: &[usize]) -> Option<Value>;
 
     /// Adds what the walk's own run shows to the status of Stateright's search. The broken claim comes first.
+    /// Each property also gets the fingerprint of its discovery, for its link.
     fn complete(&self, status: &mut Value);
 }
 
@@ -79,6 +84,10 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
 
     fn reduced(&self, state: &W::State) -> State {
         self.search.model.raft().reduced(self.walk.cluster(state))
+    }
+
+    fn fingerprint(&self, place: &Place<W, M>) -> String {
+        link::fingerprint(&*self.walk, &place.run.state)
     }
 
     /// The places along a path.
@@ -136,8 +145,9 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
         initial.iter().map(|state| Some(model.state(&state.sampling(sampled)))).collect()
     }
 
-    /// The path on this page, for a path that Stateright's search reports in its own numbers.
-    fn path_of_discovery(&self, discovery: &str) -> Option<String> {
+    /// The path on this page and its last fingerprint, for a path that Stateright's search reports in
+    /// its own numbers.
+    fn path_of_discovery(&self, discovery: &str) -> Option<(String, String)> {
         let mut path = Vec::new();
         let mut place: Option<Place<W, M>> = None;
         for number in discovery.split('/') {
@@ -157,7 +167,7 @@ impl<W: Walk, M: Searched> RealRuns<W, M> {
             place = choices.swap_remove(position);
             path.push(position);
         }
-        Some(joined(path, "/"))
+        Some((joined(path, "/"), self.fingerprint(&place?)))
     }
 
     fn real_steps(&self, from: Option<&Place<W, M>>) -> Vec<PathState<W>> {
@@ -244,8 +254,15 @@ impl<W: Walk, M: Searched> StockPage<W> for RealRuns<W, M> {
         Some(path)
     }
 
+    fn link(&self, path: &[usize]) -> Option<String> {
+        let state = self.fingerprint(&self.follow(path)?.pop()?);
+        Some(link::written(&self.walk.header(), Page::Stateright, path, &state))
+    }
+
     fn link_back(&self, path: &[usize]) -> Option<String> {
-        link::hash(&*self.walk, &self.walk.header(), &self.follow(path)?.last()?.run.actions())
+        let places = self.follow(path)?;
+        let initial = places.first()?.run.state.clone();
+        link::hash_from(&*self.walk, &self.walk.header(), initial, &places.last()?.run.actions())
     }
 
     fn states(&self, path: &[usize]) -> Option<Value> {
@@ -276,15 +293,19 @@ impl<W: Walk, M: Searched> StockPage<W> for RealRuns<W, M> {
             let by_search = || {
                 // A discovery without a real run must not look like a pass, so it stays.
                 let discovery = status["properties"][at][2].as_str()?;
-                Some(self.path_of_discovery(discovery).unwrap_or_else(|| discovery.to_owned()))
+                Some(
+                    self.path_of_discovery(discovery)
+                        .unwrap_or_else(|| (discovery.into(), "".into())),
+                )
             };
-            let found = step.map(|step| joined(&path[..=step], "/")).or_else(by_search);
+            let by_run = |step| (joined(&path[..=step], "/"), self.fingerprint(&places[step]));
+            let (found, state) = step.map(by_run).or_else(by_search).unzip();
 
             // Broken claims come first, then the examples, then the other claims.
             let is_always = property.expectation == Expectation::Always;
             let is_asked = header.claim == Some(property.name);
             let rank = (is_always && found.is_some(), !is_always, is_asked, step);
-            rows.push((Reverse(rank), json!([property.expectation, property.name, found])));
+            rows.push((Reverse(rank), json!([property.expectation, property.name, found, state])));
         }
 
         rows.sort_by_key(|(rank, _)| *rank);

@@ -1,5 +1,7 @@
 //! The Explorer shows no stale or foreign data, and each failure has a message in view.
 
+use std::net::TcpListener;
+
 use quorate_checker::slices;
 use quorate_model::explorer::{Counterexample, Page as Home, SliceWalk, choose, serve_all};
 use quorate_spec::property::Claim;
@@ -51,23 +53,103 @@ async fn a_cut_link_a_stopped_program_and_another_model_never_mislead() {
     assert_eq!(page.text("#position").await, format!("Step {0} of {0}", second.steps));
     assert_eq!(page.evaluate("fileName()").await, "voters-2-quorum-1");
 
-    staterights_page_has_messages_too(&page, &switch, &first).await;
     page.close().await;
 }
 
-async fn staterights_page_has_messages_too(page: &Page, switch: &Switch, other: &Served) {
-    page.go(&format!("http://{}/stateright/#/steps/0/999", switch.address)).await;
-    page.says("This link is incomplete, or belongs to another model").await;
-    page.evaluate("location.hash = '#/steps/0'").await;
-    page.until("document.getElementById('message').hidden").await;
+#[tokio::test]
+async fn a_page_waits_visibly_and_continues_when_its_program_answers_again() {
+    let Some(page) = Page::open().await else { return };
+    let served = counterexample(Mutation::HalfIsAQuorum);
+    let switch = Switch::to(served.address);
+    let is_waiting =
+        "document.getElementById('loading').checkVisibility({ visibilityProperty: true })";
+    page.visit(&format!("http://{}/{})", switch.address, hash(&served))).await;
+    page.says_nothing().await;
+    assert_eq!(page.evaluate(is_waiting).await, false);
+
+    // Like a suspended program, this accepts a request and never answers.
+    let suspended = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    switch.set(suspended.local_addr().ok());
+    page.press("k").await;
+    page.until(is_waiting).await;
 
     switch.set(None);
-    page.evaluate("location.hash = '#/steps/0/0'").await;
+    drop(suspended);
     page.says("The Explorer does not answer").await;
+    switch.set(Some(served.address));
+    page.until(&format!("document.body.dataset.step === '{}'", served.steps - 1)).await;
+    page.says_nothing().await;
+    page.close().await;
+}
 
-    switch.set(Some(other.address));
-    page.evaluate("location.hash = '#/steps/0/1'").await;
-    page.says("started again").await;
+#[tokio::test]
+async fn staterights_page_never_shows_another_run_in_silence() {
+    let Some(page) = Page::open().await else { return };
+    let first = counterexample(Mutation::HalfIsAQuorum);
+    let second = two_halves();
+    let switch = Switch::to(first.address);
+    let own = format!("http://{}/{}", switch.address, hash(&first));
+    let foreign = "with mutant HalfIsAQuorum, but this Explorer was started for slice --voters 2";
+
+    page.visit(&own).await;
+    let across = page.evaluate("document.getElementById('stateright').href").await;
+    page.visit(across.as_str().expect("a link")).await;
+    page.says_nothing().await;
+    assert!(page.text("#model").await.contains("with mutant HalfIsAQuorum"));
+    let link = page.evaluate("location.hash").await.as_str().expect("a hash").to_owned();
+    let back = page.evaluate("document.getElementById('quorate').href").await;
+    damaged_links_of_staterights_page_say_so(&page, &link).await;
+
+    switch.set(None);
+    page.press("k").await;
+    page.says("The Explorer does not answer").await;
+    switch.set(Some(second.address));
+    page.says(foreign).await;
+    assert!(page.text("#model").await.contains("--voters 2 --quorum 1"));
+
+    // A link between the pages stays on its own page, which has the message.
+    for link in [across, back] {
+        page.visit(link.as_str().expect("a link")).await;
+        page.says(foreign).await;
+    }
+
+    // The page also notices a restart if no request has failed.
+    page.visit(&format!("http://{}/stateright/", switch.address)).await;
+    page.says_nothing().await;
+    switch.set(Some(first.address));
+    page.evaluate("document.querySelector('.main-flex-left > ul:last-child a[href]').click()")
+        .await;
+    page.says("--only ElectionSafety under the sound rules, but").await;
+    page.close().await;
+}
+
+async fn damaged_links_of_staterights_page_say_so(page: &Page, link: &str) {
+    let path = &link[..link.find('?').expect("a link has a query")];
+    let damaged = [
+        (path.to_owned(), "This link names no model"),
+        (path[..path.len() - 2].to_owned(), "This link names no model"),
+        (link[..path.len() + 10].to_owned(), "This link is incomplete"),
+        (link[..link.len() - 1].to_owned(), "This link is incomplete"),
+        (link.replace("state=", "state=0"), "lead to another state"),
+        (link.replace("state=", "offset=99&state="), "selects a step that it does not have"),
+        ("#/steps/0/999".to_owned(), "This link is incomplete, or belongs to another model"),
+    ];
+    for (damaged, words) in damaged {
+        page.follow(&damaged).await;
+        page.says(words).await;
+    }
+
+    // The page's own links are whole.
+    page.follow(link).await;
+    page.says_nothing().await;
+    let cut = "[...document.querySelectorAll('main a[href^=\"#/steps/\"]')]\
+               .map((it) => it.hash).filter((it) => !/state=[0-9a-f]{16}$/.test(it))";
+    page.until("document.body.innerText.includes('Counterexample found')").await;
+    assert_eq!(page.evaluate(cut).await, serde_json::json!([]));
+    page.press("k").await;
+    page.until("location.hash.includes('offset=1') && document.body.dataset.loading === 'false'")
+        .await;
+    page.says_nothing().await;
 }
 
 /// A browser resolves each name below `localhost` to this machine, and the Explorer takes it for a foreign one.
