@@ -77,12 +77,22 @@ function startOf(link, starts) {
 
 const isBareStart = ({path, asked}) => path !== null && path.length <= 1 && asked.size === 0;
 
+const isOfStockPage = ({asked}) => asked.get('page') === 'stateright';
+
+/** Whether Stateright's page can follow this link. That page has only the first model, and none for a replay. */
+const opensOnStockPage = async (link, home) =>
+  isOfStockPage(link) && links.fits(link, home) && (await fetch('/stateright/.states')).ok;
+
 /** The steps of a link as far as they exist, the selected one, and what is wrong with the link. */
 async function resolve(link, starts) {
   const start = startOf(link, starts);
   if (isBareStart(link)) return {path: [start], selected: 0, complaint: null};
   const refusal = links.objection(link, start.state.served);
   if (refusal) return {path: [starts[0]], selected: 0, complaint: refusal};
+  if (isOfStockPage(link)) {
+    const complaint = links.withAdvice("This link is for Stateright's page, which does not have its model here.", link);
+    return {path: [start], selected: 0, complaint};
+  }
 
   const path = [start];
   askAhead(start.state.served, link.path);
@@ -109,7 +119,7 @@ async function load() {
     const {steps: starts} = await following([]);
     const {trace, sources} = starts[0].state.served;
     const link = links.parse(location.hash || trace || '#/steps/0');
-    if (link.asked.get('page') === 'stateright') return location.replace('/stateright/' + location.hash);
+    if (await opensOnStockPage(link, starts[0].state.served)) return location.replace('/stateright/' + location.hash);
 
     const {path, selected, complaint} = await resolve(link, starts);
     const [here, end] = await Promise.all([path.slice(0, selected + 1), path].map((way) => following(indicesOf(way))));

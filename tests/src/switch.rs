@@ -51,6 +51,7 @@ fn pass_on(mut browser: &TcpStream, present: &Mutex<Option<SocketAddr>>) -> io::
     let mut to_server = server.try_clone()?;
     thread::spawn(move || io::copy(&mut requests, &mut to_server));
 
-    io::copy(&mut server, &mut browser)?;
-    browser.shutdown(Shutdown::Both)
+    // The browser must also notice a server that has reset its connection.
+    let copied = io::copy(&mut server, &mut browser);
+    browser.shutdown(Shutdown::Both).and(copied.map(drop))
 }

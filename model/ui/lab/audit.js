@@ -94,20 +94,17 @@ function again(slice, claim) {
 }
 
 // Shows only the claims that have all these words in their own line, or together with one of their bugs.
-// A claim that is found by a bug opens, so the reader sees the words.
+// That bug then appears below the line, so the reader sees each word.
 function filter(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   const hasWords = (...parts) => words.every((word) => parts.some((part) => part.textContent.toLowerCase().includes(word)));
+  document.querySelectorAll(".match").forEach((match) => match.remove());
 
   for (const claim of document.querySelectorAll(".claim")) {
     const line = claim.querySelector("summary");
     const bugs = hasWords(line) ? [] : [...claim.querySelectorAll(".bugs li > span")].filter((bug) => hasWords(line, bug));
-    const isFoundByBug = bugs.length > 0;
-    claim.hidden = !hasWords(line) && !isFoundByBug;
-    if (isFoundByBug || claim.classList.contains("found")) claim.open = isFoundByBug;
-
-    claim.classList.toggle("found", isFoundByBug);
-    claim.querySelectorAll(".bugs li > span").forEach((bug) => bug.classList.toggle("match", bugs.includes(bug)));
+    claim.hidden = !hasWords(line) && bugs.length === 0;
+    line.append(...bugs.map((bug) => el("span", { class: "match hint" }, `Catches: ${bug.textContent}`)));
   }
   byId("none").hidden = document.querySelector(".claim:not([hidden])") !== null;
 }

@@ -41,7 +41,8 @@ function arrange(count) {
     const angle = (i / count) * 2 * Math.PI - Math.PI / 2;
     return [x + across * Math.cos(angle), y + down * Math.sin(angle)];
   });
-  return { width: 600, height: 308, places };
+  // With an even number, one server stands at the very bottom, and its labels need more room.
+  return { width: 600, height: count % 2 ? 308 : 326, places };
 }
 
 export class Ring {

@@ -8,7 +8,7 @@ use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
 use quorate_tests::{Page, Switch};
 
-use super::{Served, counterexample, served, wait_for};
+use super::{Served, counterexample, recorded, served, wait_for};
 
 fn hash(served: &Served) -> &str {
     &served.link[served.link.find('#').expect("a link has a hash")..]
@@ -83,6 +83,23 @@ async fn a_page_waits_visibly_and_continues_when_its_program_answers_again() {
 }
 
 #[tokio::test]
+async fn a_failed_script_is_not_reported_as_a_stopped_program() {
+    let Some(page) = Page::open().await else { return };
+    let served = counterexample(Mutation::HalfIsAQuorum);
+    let stock = format!("http://{}/stateright/#/steps/0", served.address);
+
+    for (link, function) in [(&served.link, "showGrid"), (&stock, "Step.PRE_INIT.fetchNextSteps")] {
+        page.visit(link).await;
+        page.evaluate(&format!("void ({function} = () => {{ throw new TypeError('planted'); }})"))
+            .await;
+        page.press("k").await;
+        page.says("This step cannot be shown").await;
+        page.says("planted").await;
+    }
+    page.close().await;
+}
+
+#[tokio::test]
 async fn staterights_page_never_shows_another_run_in_silence() {
     let Some(page) = Page::open().await else { return };
     let first = counterexample(Mutation::HalfIsAQuorum);
@@ -116,10 +133,16 @@ async fn staterights_page_never_shows_another_run_in_silence() {
     // The page also notices a restart if no request has failed.
     page.visit(&format!("http://{}/stateright/", switch.address)).await;
     page.says_nothing().await;
+    let next =
+        page.evaluate("document.querySelector('.main-flex-left > ul:last-child a[href]').hash");
+    let next = next.await;
     switch.set(Some(first.address));
-    page.evaluate("document.querySelector('.main-flex-left > ul:last-child a[href]').click()")
-        .await;
-    page.says("--only ElectionSafety under the sound rules, but").await;
+    page.evaluate(&format!("location.hash = {next}")).await;
+    page.says("This link was made for slice --voters 2 --quorum 1").await;
+
+    // A recorded run has no such page, so Quorate's page has the message.
+    page.visit(&format!("http://{}/{link}", recorded(1).address)).await;
+    page.says("but this Explorer was started for trace calm.trace").await;
     page.close().await;
 }
 

@@ -248,7 +248,7 @@ async fn a_dead_link_and_a_stale_one_say_so() {
         ),
         (
             format!("{}&state=0123456789abcdef", &served.link[..cut]),
-            "made for another version of the specification",
+            "lead to another state here. It was made for another version of the specification",
         ),
         (format!("{here}#/nonsense"), "This link is not valid"),
     ];
@@ -378,6 +378,9 @@ async fn nothing_is_wider_than_the_page_and_no_name_breaks_within_a_word() {
                 "{} is {wide} pixels wide, but the window has {width}",
                 served.name
             );
+            for part in ["#grid .role", "#next a"] {
+                assert!(page.has_in_view(part).await, "{part} of {} at {width}", served.name);
+            }
             // If a name broke inside a word, its element would have more than one box.
             let broken = "[...document.querySelectorAll('#claims .name')].filter((name) => \
                 [...name.childNodes].some((part) => { if (part.nodeType !== 3) return false; \

@@ -181,8 +181,7 @@ async fn the_search_of_the_audit_finds_only_words_in_view() {
     page.evaluate("document.getElementById('find').focus()").await;
     page.press("vote").await;
 
-    let has_word = "(it.querySelector('summary').innerText + (it.open ? it.querySelector('.bugs').innerText : ''))\
-                    .toLowerCase().includes('vote')";
+    let has_word = "it.querySelector('summary').innerText.toLowerCase().includes('vote')";
     let found = each(&page, ".claim:not([hidden])", has_word).await;
     let found = found.as_array().expect("a list");
     let all = number(&page.evaluate("document.querySelectorAll('.claim').length").await);
@@ -191,7 +190,7 @@ async fn the_search_of_the_audit_finds_only_words_in_view() {
     assert!(page.has_in_view(".claim:not([hidden])").await);
 
     page.press(String::from(char::from(Key::Backspace)).repeat(4)).await;
-    assert_eq!(each(&page, ".claim[hidden], .claim[open]", "it.id").await, json!([]));
+    assert_eq!(each(&page, ".claim[hidden], .match", "it.id").await, json!([]));
     finish(page).await;
 }
 
