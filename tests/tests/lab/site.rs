@@ -108,6 +108,9 @@ async fn the_same_address_gives_the_same_bytes_in_the_browser() {
         page.visit(&format!("{host}#{address}")).await;
         assert_eq!(page.evaluate("document.body.dataset.failed").await, "false", "{address}");
     }
+    page.press("c").await;
+    page.until("document.querySelector('[data-server=\"0\"]').dataset.role === 'down'").await;
+    page.says_nothing().await;
     assert_eq!(page.complaints().await, Vec::<String>::new());
     page.close().await;
 }
