@@ -169,6 +169,9 @@ async function start() {
   await showAddress();
 }
 
-// Stateright's script does not wait for its requests of the status.
-addEventListener("unhandledrejection", (event) => fail(event.reason));
+// Stateright's script does not wait for its requests of the status. The page's message reports their failures.
+addEventListener("unhandledrejection", (event) => {
+  event.preventDefault();
+  fail(event.reason);
+});
 start().catch(fail);
