@@ -78,10 +78,12 @@ function again(slice, claim) {
   const result = el("output", {}, "");
   const run = async () => {
     button.disabled = true;
+    delete result.dataset.expected;
     result.textContent = "The checker visits every state…";
     try {
-      const { sentence, seconds, bounds } = await check(`${slice}/${claim}`);
-      result.replaceChildren(el("b", {}, sentence), ` The check took ${seconds.toFixed(1)} s. Its bounds: ${bounds}.`);
+      const { sentence, seconds, bounds, expected } = await check(`${slice}/${claim}`);
+      result.dataset.expected = expected;
+      result.replaceChildren(el("b", {}, expected ? "" : "✕ ", marked(sentence)), ` The check took ${seconds.toFixed(1)} s. Its bounds: ${bounds}.`);
     } catch (error) {
       result.textContent = error.message;
     }
@@ -91,14 +93,18 @@ function again(slice, claim) {
   return el("div", { class: "again" }, button, result);
 }
 
-// Shows only the claims that contain all of these words.
+// Shows only the claims that have all these words in their own line, or together with one of their bugs.
+// That bug then appears below the line, so the reader sees each word.
 function filter(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  let found = 0;
+  const hasWords = (...parts) => words.every((word) => parts.some((part) => part.textContent.toLowerCase().includes(word)));
+  document.querySelectorAll(".match").forEach((match) => match.remove());
+
   for (const claim of document.querySelectorAll(".claim")) {
-    const has = claim.textContent.toLowerCase();
-    claim.hidden = !words.every((word) => has.includes(word));
-    found += claim.hidden ? 0 : 1;
+    const line = claim.querySelector("summary");
+    const bugs = hasWords(line) ? [] : [...claim.querySelectorAll(".bugs li > span")].filter((bug) => hasWords(line, bug));
+    claim.hidden = !hasWords(line) && bugs.length === 0;
+    line.append(...bugs.map((bug) => el("span", { class: "match hint" }, `Catches: ${bug.textContent}`)));
   }
-  byId("none").hidden = found > 0;
+  byId("none").hidden = document.querySelector(".claim:not([hidden])") !== null;
 }
