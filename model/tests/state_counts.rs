@@ -17,8 +17,8 @@ fn released() -> Counts {
         include_str!("fixtures/548223e5/state-counts.txt").lines().map(parse).collect();
     assert_eq!(counts.len(), 298);
 
-    // A search on any network covers these, so they run only by name, and have no record.
-    counts.retain(|name, _| !["actors blackout", "actors twice"].contains(&name.as_str()));
+    // A search on any network covers this one, so it runs only by name, and has no record.
+    counts.remove("actors twice");
     counts
 }
 

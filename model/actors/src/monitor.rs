@@ -27,8 +27,9 @@ impl Server {
     pub(crate) fn monitor(&self, raft: &Protocol<impl Rules>) -> Monitor {
         let durable = Durable::clone(&self.disk);
 
-        let mut disk = durable.clone();
+        let mut disk = None;
         let pending = self.writes.iter().map(|pending| {
+            let disk = disk.get_or_insert_with(|| Durable::clone(&self.disk));
             disk.apply(&pending.write);
             (pending.id, disk.clone())
         });

@@ -37,6 +37,9 @@ fn claimed(scenario: Scenario) -> RaftModel {
     let mut model = model(scenario, Bug::None);
     let own = slow_conditions(&model);
     model.properties.retain(|it| !own.contains(&it.name));
+
+    let has = |name| model.properties.iter().any(|it| it.name == name);
+    assert!(property_names().all(has), "the conditions were edited, and `vetted.rs` was not");
     model
 }
 
@@ -318,6 +321,13 @@ fn a_merge_that_hides_a_bug_is_taken_back() {
     let scenario = quiet(named("any-network-third"));
     let outcome = look_for("ElectionSafety", scenario, Bug::CountsOldVotes);
     assert!(outcome.repeats > 0 && outcome.says("ElectionSafety", Verdict::Violated));
+}
+
+#[test]
+fn a_rejected_step_ends_the_search_although_a_server_can_repeat_it_for_ever() {
+    let model = model_for(named("any-network-lease"), Bug::VotesTwice, Some(REFINES));
+    let outcome = Search { most_states: 10, ..Search::default() }.run(&model);
+    assert!(outcome.says(REFINES, Verdict::Violated));
 }
 
 #[test]

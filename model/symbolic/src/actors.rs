@@ -9,7 +9,7 @@ use stateright::{Expectation, Model};
 use crate::boundary::BoundaryProbe;
 use crate::interner::{Interner, SharedInterner, narrow};
 use crate::table::Local;
-use crate::{Error, Guide, Shown, Start, Step, Table};
+use crate::{Error, Event, Guide, Shown, Start, Step, Table};
 
 /// A `local` is the number of one server's state.
 pub(crate) trait Actors {
@@ -17,6 +17,8 @@ pub(crate) trait Actors {
     fn timeouts(&mut self, local: u32) -> Result<Vec<u32>, Error>;
     /// The number of the step that the message causes, if there is one.
     fn delivery(&mut self, local: u32, message: u32) -> Result<Option<u32>, Error>;
+    /// Like [`Actors::delivery`], for a caller that keeps the step itself.
+    fn deliver(&mut self, local: u32, message: u32) -> Result<Option<Step>, Error>;
     /// All steps that are known so far.
     fn steps(&self) -> &SharedInterner<Step>;
     /// The sender and the receiver.
@@ -145,6 +147,12 @@ impl<A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Actors for Guided<'_, A, C,
 
     fn delivery(&mut self, local: u32, message: u32) -> Result<Option<u32>, Error> {
         let step = self.table.delivery(local, message)?;
+        self.ask_guide();
+        Ok(step)
+    }
+
+    fn deliver(&mut self, local: u32, message: u32) -> Result<Option<Step>, Error> {
+        let step = self.table.take(local, Event::Message(message))?;
         self.ask_guide();
         Ok(step)
     }

@@ -187,8 +187,13 @@ impl<A: Actor<Timer: Ord>> Table<A> {
         self.timers.number(timers)
     }
 
-    /// Does to one server what Stateright's `ActorModel::next_state` does.
+    /// The number of this event's step, if it has one.
     fn learn(&self, before: u32, event: Event) -> Result<Option<u32>, Error> {
+        Ok(self.take(before, event)?.map(|step| self.steps.number(step)))
+    }
+
+    /// Does to one server what Stateright's `ActorModel::next_state` does. The table keeps no step of it.
+    pub(crate) fn take(&self, before: u32, event: Event) -> Result<Option<Step>, Error> {
         let old = &self.locals[before];
         let server = old.server;
         let id = Id::from(server);
@@ -222,7 +227,7 @@ impl<A: Actor<Timer: Ord>> Table<A> {
         };
 
         let is_idle = after == before && sent.is_empty() && matches!(event, Event::Timer(_));
-        Ok((!is_idle).then(|| self.steps.number(Step { server, before, event, after, sent })))
+        Ok((!is_idle).then_some(Step { server, before, event, after, sent }))
     }
 
     /// Sets and cancels the timers, which stay sorted. Returns the messages.

@@ -6,7 +6,7 @@ use super::{ANY_NUMBER, COARSE, FINE, PLAIN, group};
 use crate::Scenario;
 
 /// These take seconds.
-pub(super) const SMALL: [Scenario; 6] = [FIVE, BLACKOUT, TWICE, RESTART, OVERTAKE, LAG];
+pub(super) const SMALL: [Scenario; 5] = [FIVE, TWICE, RESTART, OVERTAKE, LAG];
 
 /// These take up to minutes.
 pub const LARGE: [Scenario; 5] = [SHRINK, GROW, OUTAGE, CROSS, NEWCOMER];
@@ -25,19 +25,6 @@ const FIVE: Scenario = Scenario {
     max_pre_candidates: Some(1),
     last_sending_term: Some(Term(1)),
     is_lossy: false,
-    ..PLAIN
-};
-
-/// All servers crash after a commit, and elect another leader.
-const BLACKOUT: Scenario = Scenario {
-    name: "blackout",
-    witnesses: &["RivalInLeadersTerm", "LeaderInherits", "LedAfterBlackout"],
-    servers: group(&[0, 1, 2]),
-    led: true,
-    max_term: Term(2),
-    in_flight: 1,
-    crashes: ANY_NUMBER,
-    max_pre_candidates: Some(1),
     ..PLAIN
 };
 

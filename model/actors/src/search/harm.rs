@@ -26,7 +26,7 @@ impl Searcher<'_> {
             (second, is_complete)
         } else if model.cfg.is_symbolic() {
             let second = self.symbolic(&unmonitored, Stage::Harm);
-            let is_complete = second.is_complete();
+            let is_complete = second.combinations.is_some();
             (second, is_complete)
         } else {
             let findings = self.breadth_first(&unmonitored, most, Stage::Harm);

@@ -19,6 +19,8 @@ pub(super) struct Closure {
     /// What it has sent at once, in this order, because it could then return to all its states.
     pub(super) free: Vec<Few<u32>>,
     pub(super) branches: Vec<Branch>,
+    /// Whether it has outgrown the [room](Closer::room). It then has only some states and branches.
+    pub(super) is_cut: bool,
 }
 
 /// All steps that send the same new messages, and lead to the same summary.
@@ -32,6 +34,8 @@ pub(super) struct Branch {
 /// The work space of [`Closer::close`]. Its marks count only if they have the present `round`.
 #[derive(Default)]
 pub(super) struct Closer {
+    /// A bug may give one server endless states. So a closure ends after following so many.
+    pub(super) room: u32,
     round: u64,
     /// For each local state: the round that has found it, and its position in `states`.
     found: Vec<(u64, u32)>,
@@ -54,8 +58,7 @@ struct Place<'a> {
 }
 
 impl Closer {
-    /// All seeds must have one summary, and the server's `milestones`. If the caller ends the search,
-    /// the closure lacks states.
+    /// All seeds must have one summary, and the server's `milestones`.
     pub(super) fn close(
         &mut self,
         moves: &mut Moves,
@@ -69,7 +72,10 @@ impl Closer {
         let mut free = Vec::new();
 
         loop {
-            self.spread(moves, &Place { server, summary, network: &network, milestones }, seeds)?;
+            let place = Place { server, summary, network: &network, milestones };
+            if !self.spread(moves, &place, seeds)? {
+                return Ok(Closure { is_cut: true, ..self.finish(free, None) });
+            }
             let returns = self.returns();
 
             let sent = free.len();
@@ -85,8 +91,8 @@ impl Closer {
         }
     }
 
-    /// Follows each step that has no news, and collects the others.
-    fn spread(&mut self, moves: &mut Moves, place: &Place, seeds: &[u32]) -> Result<(), Error> {
+    /// Follows each step that has no news, and collects the others. Returns whether it has come to an end.
+    fn spread(&mut self, moves: &mut Moves, place: &Place, seeds: &[u32]) -> Result<bool, Error> {
         self.round += 1;
         self.states.clear();
         self.starts.clear();
@@ -101,11 +107,12 @@ impl Closer {
                 self.starts.push(start);
             }
 
-            // One server alone may have endless states.
-            while let Some(&local) = self.states.get(next as usize)
-                && !moves.watch.is_stopped_now()
-            {
-                moves.reach(place.server, local)?;
+            while let Some(&local) = self.states.get(next as usize) {
+                if next == self.room || moves.watch.is_stopped_now() {
+                    return Ok(false);
+                }
+
+                moves.reach(local)?;
                 for (_, step) in moves.timeouts(local) {
                     self.follow(moves, place, next, *step);
                 }
@@ -119,7 +126,7 @@ impl Closer {
                 next += 1;
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     #[inline]
@@ -251,6 +258,6 @@ impl Closer {
 
         let mut states = self.states.clone();
         states.sort_unstable();
-        Closure { states, roots, free, branches }
+        Closure { states, roots, free, branches, is_cut: false }
     }
 }

@@ -215,7 +215,7 @@ impl Listing<'_, '_> {
             return self.judge_combination();
         }
 
-        let is_server = self.values.len() < self.explorer.settler.moves.reached.len();
+        let is_server = self.values.len() < self.explorer.settler.moves.servers;
         for &Edge { value, child } in self.diagrams.edges(all) {
             let old_child = self.diagrams.child(old, value);
             if child == old_child {

@@ -47,6 +47,9 @@ use settle::Settler;
 /// The search judges its classes in batches, which grow to this size. Small ones find a near goal at once.
 const LARGEST_BATCH: usize = 8_192;
 
+/// The conditions see a closure once it has four times as many states, and again whenever it has grown so.
+const FIRST_ROOM: u32 = 256;
+
 /// One item for each server, or the messages of one step.
 type Few<T> = SmallVec<T, 4>;
 
@@ -86,6 +89,15 @@ impl AnyNetwork<'_> {
         model: &ActorModel<A, C>,
         guide: &impl Guide<A>,
     ) -> Result<Outcome<Action<A>>, Error> {
+        self.run_with(model, guide, FIRST_ROOM)
+    }
+
+    pub(crate) fn run_with<A: Actor<Msg: Ord, Timer: Ord> + Clone, C>(
+        &self,
+        model: &ActorModel<A, C>,
+        guide: &impl Guide<A>,
+        room: u32,
+    ) -> Result<Outcome<Action<A>>, Error> {
         if !matches!(model.init_network, Network::UnorderedDuplicating(..)) {
             return Err(Error::Unsupported("a network that never repeats a message"));
         }
@@ -97,7 +109,7 @@ impl AnyNetwork<'_> {
         }
 
         let (mut actors, start) = Guided::new(model, guide)?;
-        let found = self.attempts(&mut actors, &start)?;
+        let found = self.attempts(&mut actors, &start, room)?;
 
         found.with_run(|goal, turns| {
             let actions = turns.into_iter().map(|turn| actors.table.action(turn));
@@ -105,16 +117,15 @@ impl AnyNetwork<'_> {
         })
     }
 
-    /// Each attempt guesses less than the one before. The table keeps its steps.
-    fn attempts(&self, actors: &mut dyn Actors, start: &Start) -> Result<Outcome<Turn>, Error> {
+    /// Each attempt guesses less than the one before. The table keeps its numbers.
+    fn attempts(&self, actors: &mut dyn Actors, start: &Start, room: u32) -> Result<Outcome<Turn>, Error> {
         let mut refuted = Refuted::default();
         let mut repeats = 0;
         loop {
             let moves = Moves::new(actors, Watch::new(self.progress), start.locals.len(), refuted);
             let attempt = Attempt {
-                explorer: Explorer::new(Settler::new(moves), start)?,
+                explorer: Explorer::new(Settler::new(moves, room), start),
                 combinations: Combinations::new(self.questions),
-                start,
                 judged: 0,
             };
 
@@ -131,7 +142,6 @@ impl AnyNetwork<'_> {
 struct Attempt<'a> {
     explorer: Explorer<'a>,
     combinations: Combinations,
-    start: &'a Start,
     /// The number of classes that the conditions have seen.
     judged: usize,
 }
@@ -142,11 +152,11 @@ impl<'a> Attempt<'a> {
 
         let moves = self.moves();
         moves.messages.refuted.milestones |= moves.lost_milestones;
-        let is_right = moves.lost_milestones == 0 && confirm::confirm(moves)?;
-        let has_merges = moves.messages.has_merges();
+        let is_right = moves.lost_milestones == 0 && confirm::confirm(&mut self.explorer)?;
+        let has_merges = self.moves().messages.has_merges();
 
         // A run needs no confirmation, because the plain model replays it. All else does.
-        if has_merges && (!is_right || moves.watch.is_stopped) {
+        if has_merges && (!is_right || self.moves().watch.is_stopped) {
             self.combinations.decided.clear();
         }
 
@@ -182,10 +192,14 @@ impl<'a> Attempt<'a> {
             batch.clear();
             while batch.len() < size
                 && !self.moves().watch.is_stopped_now()
-                && let Some(class) = self.explorer.next()
+                && let Some(class) = self.explorer.next()?
             {
-                self.explorer.expand(class)?;
                 batch.push(class);
+
+                // Its states may be endless because one of them is wrong.
+                if self.explorer.class(class).is_cut() {
+                    break;
+                }
             }
 
             let moves = self.moves();
@@ -211,7 +225,7 @@ impl<'a> Attempt<'a> {
         has_merges: bool,
     ) -> Result<Option<(usize, Vec<Turn>)>, Error> {
         self.moves().watch.stage = Stage::Run;
-        let turns = run::run_to(&mut self.explorer, self.start, discovery)?;
+        let turns = run::run_to(&mut self.explorer, discovery)?;
 
         // Without such an excuse, the replay of no steps reports the failure.
         let is_due = turns.is_some() || !(has_merges || self.moves().watch.is_stopped);
@@ -228,7 +242,7 @@ impl<'a> Attempt<'a> {
 
         let messages = &settler.moves.messages;
         let in_table = Vec::from_iter((0..messages.len()).map(|it| messages[it].in_table));
-        settler.moves.actors.confirm_guide(self.start, &totals, &in_table)
+        settler.moves.actors.confirm_guide(self.explorer.start, &totals, &in_table)
     }
 
     fn found(self, run: Option<(usize, Vec<Turn>)>) -> End {

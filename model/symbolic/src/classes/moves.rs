@@ -5,7 +5,7 @@ use super::messages::{Messages, Refuted};
 use crate::actors::Actors;
 use crate::interner::Interner;
 use crate::watch::Watch;
-use crate::{Error, Event};
+use crate::{Error, Event, Step};
 
 /// The number of the burst without any message.
 pub(super) const SILENCE: u32 = 0;
@@ -40,9 +40,8 @@ pub(super) struct Moves<'a> {
     /// Each is sorted.
     pub(super) bursts: Interner<Vec<u32>>,
     pub(super) locals: Vec<Local>,
-    /// For each server, the local states that a closure has reached.
-    pub(super) reached: Vec<Vec<u32>>,
-    /// The milestones that some step from such a state has lost.
+    pub(super) servers: usize,
+    /// The milestones that some step has lost.
     pub(super) lost_milestones: u64,
 }
 
@@ -62,7 +61,7 @@ impl<'a> Moves<'a> {
             messages: Messages::new(servers, refuted),
             bursts,
             locals: Vec::new(),
-            reached: vec![Vec::new(); servers],
+            servers,
             lost_milestones: 0,
         }
     }
@@ -85,19 +84,18 @@ impl<'a> Moves<'a> {
     }
 
     /// Learns the steps of this state's timers, unless they are known.
-    pub(super) fn reach(&mut self, server: usize, local: u32) -> Result<(), Error> {
+    pub(super) fn reach(&mut self, local: u32) -> Result<(), Error> {
         if self.locals[local as usize].timeouts.is_some() {
             return Ok(());
         }
 
         let mut timeouts = Vec::new();
         for step in self.actors.timeouts(local)? {
-            let event = self.actors.steps()[step].event;
-            timeouts.push((event, self.learn(local, Some(step))?));
+            let step = self.actors.steps()[step].clone();
+            timeouts.push((step.event, self.learn(local, Some(step))?));
         }
 
         self.locals[local as usize].timeouts = Some(timeouts);
-        self.reached[server].push(local);
         Ok(())
     }
 
@@ -122,7 +120,7 @@ impl<'a> Moves<'a> {
 
     #[cold]
     fn learn_delivery(&mut self, local: u32, message: u32, slot: usize) -> Result<Move, Error> {
-        let step = self.actors.delivery(local, self.messages[message].in_table)?;
+        let step = self.actors.deliver(local, self.messages[message].in_table)?;
         let learned = self.learn(local, step)?;
 
         let deliveries = &mut self.locals[local as usize].deliveries;
@@ -134,9 +132,9 @@ impl<'a> Moves<'a> {
     }
 
     /// A step that leaves the bounds cannot happen, and so counts as one without an effect.
-    fn learn(&mut self, before: u32, step: Option<u32>) -> Result<Move, Error> {
+    fn learn(&mut self, before: u32, step: Option<Step>) -> Result<Move, Error> {
         let idle = Move { after: before, burst: SILENCE };
-        let Some(step) = step.map(|it| self.actors.steps()[it].clone()) else { return Ok(idle) };
+        let Some(step) = step else { return Ok(idle) };
         let Some(milestones) = self.meet(step.after).map(|it| it.milestones) else {
             return Ok(idle);
         };
@@ -159,7 +157,7 @@ impl<'a> Moves<'a> {
         let mut messages = Vec::new();
         for &message in in_table {
             let (from, to) = self.actors.ends(message);
-            if to >= self.reached.len() {
+            if to >= self.servers {
                 return Err(Error::NoLink { from, to });
             }
             messages.push(self.messages.sent(self.actors, message));

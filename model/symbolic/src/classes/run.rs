@@ -39,9 +39,9 @@ struct Ways {
 /// The steps to the discovery. `None` if a wrong merge has led there.
 pub(super) fn run_to(
     explorer: &mut Explorer,
-    start: &Start,
     discovery: &Discovery,
 ) -> Result<Option<Vec<Turn>>, Error> {
+    let start = explorer.start;
     let mut ways = Ways::along_branches(explorer, start, discovery.class)?;
     let moves = &mut explorer.settler.moves;
 
@@ -131,8 +131,10 @@ impl Ways {
 
         let mut next = 0;
         while let Some(&(local, earlier)) = self.ends[server].get(next) {
-            moves.reach(server, local)?;
-            let mut steps = moves.timeouts(local).to_vec();
+            next += 1;
+
+            // A closure that was cut has not followed its last states.
+            let Some(mut steps) = moves.locals[local as usize].timeouts.clone() else { continue };
             for &(message, slot) in &inbox {
                 steps.push((Event::Message(message), moves.delivery(local, message, slot)?));
             }
@@ -149,7 +151,6 @@ impl Ways {
                     self.hops.push(hop);
                 }
             }
-            next += 1;
         }
         Ok(leaving)
     }

@@ -20,6 +20,7 @@ pub(super) struct Options {
     pub(super) free: Vec<Few<u32>>,
     /// The news and the seeds of each branch.
     pub(super) branches: Vec<(Few<u32>, States)>,
+    pub(super) is_cut: bool,
 }
 
 /// What is true of all states in a list.
@@ -27,6 +28,8 @@ pub(super) struct Options {
 pub(super) struct Common {
     pub(super) summary: u32,
     pub(super) milestones: u64,
+    /// The milestones that any one of them has.
+    pub(super) furthest: u64,
     /// The lowest one.
     pub(super) rank: u128,
 }
@@ -37,6 +40,13 @@ pub(super) struct Class {
     pub(super) servers: Few<Rc<Options>>,
     /// It is sorted and merged.
     pub(super) network: Vec<u32>,
+}
+
+impl Class {
+    /// Whether some server has further states that it lacks. All that it has is still reachable.
+    pub(super) fn is_cut(&self) -> bool {
+        self.servers.iter().any(|it| it.is_cut)
+    }
 }
 
 /// A class whose servers may have more to do.
@@ -58,19 +68,22 @@ pub(super) struct Settler<'a> {
     pub(super) moves: Moves<'a>,
     pub(super) lists: Interner<Vec<u32>>,
     common: Vec<Common>,
-    closer: Closer,
+    pub(super) closer: Closer,
     milestones: Interner<Few<u64>>,
     /// By the seeds, the number of the milestones, and then the messages that concern the server.
     known: HashMap<Box<[u32]>, Rc<Options>>,
 }
 
 impl<'a> Settler<'a> {
-    pub(super) fn new(moves: Moves<'a>) -> Self {
+    pub(super) fn new(moves: Moves<'a>, room: u32) -> Self {
+        let mut closer = Closer::default();
+        closer.room = room;
+
         Settler {
             moves,
             lists: Interner::new(),
             common: Vec::new(),
-            closer: Closer::default(),
+            closer,
             milestones: Interner::new(),
             known: HashMap::default(),
         }
@@ -155,7 +168,7 @@ impl<'a> Settler<'a> {
                 unsettled |= self.concerned(news);
             }
             unsettled &= !(1 << server);
-            roots[server] = options.roots;
+            roots[server] = if options.is_cut { roots[server] } else { options.roots };
             servers[server] = Some(options);
         }
         Ok(Class { servers: servers.into_iter().flatten().collect(), network })
@@ -182,16 +195,20 @@ impl<'a> Settler<'a> {
         let (list, reached) = (&self.lists[seeds], &self.milestones[milestones]);
         let closure = self.closer.close(&mut self.moves, server, list, network, reached)?;
 
+        let is_cut = closure.is_cut;
         let branches = closure.branches.into_iter().map(|it| (it.news, self.list(it.seeds)));
         let options = Rc::new(Options {
             branches: branches.collect(),
             states: self.list(closure.states),
             roots: self.list(closure.roots),
             free: closure.free,
+            is_cut,
         });
 
         // The closure may have shown that further messages concern this server.
-        self.known.insert(key(&self.moves).into(), options.clone());
+        if !is_cut {
+            self.known.insert(key(&self.moves).into(), options.clone());
+        }
         Ok(options)
     }
 
@@ -202,10 +219,12 @@ impl<'a> Settler<'a> {
             let common = all.map(|it| Common {
                 summary: it.summary,
                 milestones: it.milestones,
+                furthest: it.milestones,
                 rank: it.rank,
             });
             let common = common.reduce(|a, b| Common {
                 milestones: a.milestones & b.milestones,
+                furthest: a.furthest | b.furthest,
                 rank: a.rank.min(b.rank),
                 ..a
             });

@@ -25,7 +25,7 @@ pub(super) struct Dated {
 
 #[derive(Clone, Copy)]
 pub(super) struct AgingActor {
-    seed: u64,
+    pub(super) seed: u64,
     servers: usize,
     /// Whether it sometimes breaks a rule that the guide relies on.
     pub(super) is_erratic: bool,

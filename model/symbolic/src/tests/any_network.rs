@@ -46,7 +46,10 @@ fn servers(state: &State) -> Vec<Dated> {
 
 fn search(model: &AgingModel, question: Question) -> Result<Outcome<Action<AgingActor>>, Error> {
     let progress = |_| ControlFlow::Continue(());
-    AnyNetwork { questions: &[question], progress: &progress }.run(model, &model.cfg)
+
+    // Under every other seed, closures are cut again and again.
+    let room = [1, 64][draw((model.cfg.actor.seed, "room"), 2)];
+    AnyNetwork { questions: &[question], progress: &progress }.run_with(model, &model.cfg, room)
 }
 
 /// The outcome, if the search has counted and judged exactly these servers.
@@ -231,13 +234,25 @@ impl Guide<Counter> for () {
     fn outline(&self, _: &u64) {}
 }
 
+fn counting(is_loud: bool) -> ActorModel<Counter> {
+    ActorModel::new((), ())
+        .actor(Counter { is_loud })
+        .init_network(Network::new_unordered_duplicating([]))
+        .property(Always, "Small", |_, state| *state.actor_states[0] < 1_100)
+}
+
+#[test]
+fn a_violation_within_an_endless_closure_gets_its_run() {
+    let questions = [Question { property: 0, reads: Reads::Servers, is_goal: true }];
+    let search = AnyNetwork { questions: &questions, progress: &|_| ControlFlow::Continue(()) };
+
+    let run = search.run(&counting(false), &()).expect("the actor is plain").run;
+    assert_eq!(run.map(|(_, actions)| actions.len()), Some(1_100));
+}
+
 #[test]
 fn the_caller_can_end_an_endless_closure_and_endless_classes() {
-    for is_loud in [false, true] {
-        let model: ActorModel<Counter> = ActorModel::new((), ())
-            .actor(Counter { is_loud })
-            .init_network(Network::new_unordered_duplicating([]));
-
+    for model in [false, true].map(counting) {
         let reports = Cell::new(0);
         let progress = |_| match reports.replace(reports.get() + 1) {
             0..3 => ControlFlow::Continue(()),

@@ -22,21 +22,24 @@ enum Milestone {
     CountsNoVotes(Term),
     /// It does not lead this term, and never will.
     LeadsNoMore(Term),
+    /// It has led this term.
+    Led(Term),
     /// Its clock has advanced so often.
     Ticked(u64),
 }
 
-use Milestone::{CountsNoVotes, Entered, LeadsNoMore, Ticked};
+use Milestone::{CountsNoVotes, Entered, LeadsNoMore, Led, Ticked};
 
 impl Milestone {
     /// Its own bit, and those of all that it implies. `None` if a word has no room for it.
     fn bits(self) -> Option<u64> {
-        // The milestones of terms follow each other in the low 48 bits, and the ticks have the rest.
+        // Three milestones of each term follow each other in the low bits.
         let (count, first, room) = match self {
-            Entered(term) => (3 * term.0 + 1, 0, 48),
-            CountsNoVotes(term) => (3 * term.0 + 2, 0, 48),
-            LeadsNoMore(term) => (3 * term.0 + 3, 0, 48),
-            Ticked(ticks) => (ticks, 48, 16),
+            Entered(term) => (3 * term.0 + 1, 0, 36),
+            CountsNoVotes(term) => (3 * term.0 + 2, 0, 36),
+            LeadsNoMore(term) => (3 * term.0 + 3, 0, 36),
+            Ticked(ticks) => (ticks, 36, 16),
+            Led(term) => return (term.0 < 12).then(|| 1 << (52 + term.0)),
         };
         (count <= room).then(|| ((1 << count) - 1) << first)
     }
@@ -52,7 +55,8 @@ pub(super) fn milestones(scenario: &Scenario, server: &Server) -> u64 {
     };
 
     let ticks = Ticked((server.now.0 - START.0) / scenario.tick.0);
-    of_term.bits().unwrap_or(0) | ticks.bits().unwrap_or(0)
+    let reached = server.past.led.iter().map(|it| Led(*it)).chain([of_term, ticks]);
+    reached.filter_map(Milestone::bits).fold(0, |all, bits| all | bits)
 }
 
 /// The merges of one message. Each later one needs more, and keeps less.
@@ -88,12 +92,15 @@ impl Merges<'_> {
         let stamp = Stamp { sent: Some(Instant(0)), ..message.stamp };
         let timeless = self.envelope(Message { stamp, ..message.clone() });
 
+        let has_led = (leader, Led(message.term));
         let age = sent.after(lease.duration).0.saturating_sub(START.0);
         if self.scenario.reads == Some(0) {
             let ticks = age.div_ceil(self.scenario.tick.0);
-            self.add(&[(leader, Ticked(ticks))], Some(timeless.clone()));
+            self.add(&[has_led, (leader, Ticked(ticks))], Some(timeless.clone()));
         }
-        self.add(&[(leader, LeadsNoMore(message.term))], Some(timeless));
+        if !is_reply {
+            self.add(&[has_led, (leader, LeadsNoMore(message.term))], Some(timeless));
+        }
     }
 
     fn of_reply(&mut self, message: &Message, backs: bool) {
@@ -123,7 +130,10 @@ impl Merges<'_> {
                 self.add(&[], Some(Envelope { src, ..refusal }));
                 self.add(&[(receiver, Entered(term))], None);
             }
-            Body::AppendEntriesReply(_) => self.add(&[(receiver, LeadsNoMore(term))], None),
+            // Only a former leader gets these, so no other state needs to confirm that.
+            Body::AppendEntriesReply(_) => {
+                self.add(&[(receiver, Led(term)), (receiver, LeadsNoMore(term))], None);
+            }
             Body::RemovalInquiryReply { .. } => self.add(&[], None),
             _ => {}
         }

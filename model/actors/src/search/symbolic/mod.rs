@@ -22,6 +22,9 @@ pub use reads::{OUTLINE_AND_LINK_READERS, OUTLINE_READERS, slow_conditions};
 /// After a goal, so many states are searched breadth first, for a shortest run.
 const NEAR_STATES: usize = 30_000;
 
+/// The search for harm takes so many combinations on any network for each state that it may list.
+const COMBINATIONS_FOR_A_STATE: usize = 20;
+
 impl Searcher<'_> {
     /// Visits every state, unless a goal or an interruption ends the search.
     pub(super) fn symbolic(&self, model: &RaftModel, stage: Stage) -> Outcome {
@@ -46,12 +49,17 @@ impl Searcher<'_> {
     }
 
     fn find(&self, model: &RaftModel, questions: &[Question], stage: Stage) -> Findings {
+        // A bug may make the combinations on any network endless.
+        let most = self.search.most_states.saturating_mul(COMBINATIONS_FOR_A_STATE);
+        let most = if model.cfg.is_any_network { most } else { usize::MAX };
+
         let progress = |progress: Progress| {
             let stage = match progress.stage {
                 quorate_symbolic::Stage::Search => stage,
                 quorate_symbolic::Stage::Run => Stage::Shorten,
             };
-            let is_stopped = self.is_stopped(stage, countable(progress.states));
+            let states = countable(progress.states);
+            let is_stopped = self.is_stopped(stage, states) || (stage == Stage::Harm && states > most);
             if is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
 
