@@ -164,6 +164,7 @@ fn the_founders_and_the_export_of_release_16_open_with_each_row_once() {
 #[test]
 fn the_founders_and_the_export_of_release_17_open_with_each_row_once() {
     opens_with_each_row_once("1d28efbd");
+    opens_with_each_row_once("d85b32f3");
 }
 
 /// `impl/tests/samples/README.md` describes the sample.

@@ -28,7 +28,8 @@ const RELEASE_13: &str = "0f7f4627";
 const RELEASE_14: &str = "5ab64496";
 const RELEASE_15: &str = "0eefb864";
 const RELEASE_16: &str = "548223e5";
-const RELEASE_17: &str = "1d28efbd";
+const EARLY_17: &str = "1d28efbd";
+const RELEASE_17: &str = "d85b32f3";
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
@@ -132,12 +133,13 @@ fn the_directory_of_release_16_opens_whole() {
 
 #[test]
 fn the_directory_of_release_17_opens_whole() {
+    opens_with_its_old_copy(EARLY_17);
     opens_with_its_old_copy(RELEASE_17);
 }
 
 fn opens_with_its_old_copy(release: &str) {
     let mut cluster = opened_whole(release);
-    let level = if release == RELEASE_17 { 4 } else { 3 };
+    let level = if [EARLY_17, RELEASE_17].contains(&release) { 4 } else { 3 };
     assert_eq!(cluster.status(1)["level"], level);
     // An entry after the snapshot has loaded this script.
     Client::new(cluster.port(1))
@@ -184,7 +186,8 @@ fn opened_whole(release: &str) -> Cluster {
 fn a_backup_of_each_format_opens_whole() {
     [
         RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7, RELEASE_8, RELEASE_9, RELEASE_10,
-        RELEASE_11, RELEASE_12, RELEASE_13, RELEASE_14, RELEASE_15, RELEASE_16, RELEASE_17,
+        RELEASE_11, RELEASE_12, RELEASE_13, RELEASE_14, RELEASE_15, RELEASE_16, EARLY_17,
+        RELEASE_17,
     ]
     .into_iter()
     .for_each(backups_open_whole);
