@@ -40,6 +40,7 @@ mod pipes;
 mod planned_stop;
 mod released;
 mod reloads;
+mod removed;
 mod requests;
 mod right_answers;
 mod script_filter;
