@@ -49,12 +49,20 @@ spec:
             # Keep this list as it is once the cluster has begun.
             - name: POD_FOUNDERS
               value: quorate-0.$(POD_DOMAIN) quorate-1.$(POD_DOMAIN) quorate-2.$(POD_DOMAIN)
-            # Each pod signs its certificate with this authority, and writes its settings to this file.
+            # The names by which clients reach a pod. Its certificate for clients has them.
+            - name: POD_SERVICE
+              value: quorate.$(POD_NAMESPACE)
+            - name: POD_CLIENT_HOSTS
+              value: "quorate,$(POD_SERVICE),$(POD_SERVICE).svc,$(POD_SERVICE).svc.cluster.local,\
+                $(POD_NAME).quorate-peers,$(POD_HOST),$(POD_HOST).cluster.local,localhost"
+            # Each pod signs its certificates with this authority, and writes its settings to this file.
             - {name: POD_AUTHORITY, value: /etc/quorate/authority}
             - {name: POD_ADMIN, value: "127.0.0.1:8379"}
             - {name: QUORATE_CONFIG, value: /run/quorate/quorate.toml}
             # Turns TLS between the nodes off. A cluster that runs without TLS needs this to update pod by pod.
             # - {name: QUORATE_TRUST_NODE_NETWORK, value: "true"}
+            # Turns TLS for clients off. A cluster whose clients have no TLS needs this to keep serving them.
+            # - {name: QUORATE_ALLOW_UNENCRYPTED_CLIENTS, value: "true"}
             - {name: QUORATE_CLUSTER, value: shop-4f1c09}
             - {name: QUORATE_LISTEN, value: "0.0.0.0:7000"}
             - {name: QUORATE_CLIENTS, value: "0.0.0.0:6379"}

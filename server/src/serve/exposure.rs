@@ -8,7 +8,6 @@ use clap::{Args, CommandFactory};
 use tokio::net::{TcpListener, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tracing::warn;
 
 use super::options::ServeOptions;
 use super::password_file::VARIABLE;
@@ -22,11 +21,15 @@ const LOOK_UP: Duration = Duration::from_secs(2);
 pub(super) const NODES_NEED_TLS: &str = "Give all nodes --authority, --certificate and --key. Or set \
                                          --trust-node-network, if only the nodes can reach these ports";
 
-/// The networks on which everybody may read and change the data.
+/// The networks on which a port may lack a guard.
 #[derive(Args, Clone, Copy, Default, Debug)]
 pub(crate) struct TrustedNetworks {
-    /// Lets `--clients` and `--sentinel` face other machines without a password. Everybody who reaches them can
-    /// then read and write
+    /// Lets `--clients` and `--sentinel` face other machines without TLS. They still need the password, which
+    /// everybody who sees their traffic can then read
+    #[arg(long)]
+    pub(crate) allow_unencrypted_clients: bool,
+    /// Lets `--clients` and `--sentinel` face other machines without TLS and without a password. A password that
+    /// is set still counts. Without one, everybody who reaches these ports can read and write
     #[arg(long)]
     pub(crate) trust_client_network: bool,
     /// Lets this node deal with other machines without TLS. Everybody who reaches its port for nodes can then
@@ -77,27 +80,30 @@ impl PortPlan {
             refusals.extend(idle_variables());
             return Err(WrongSetting(refusals.join(". ")).into());
         }
-
-        plan.warn_of_plain_passwords(options);
         Ok(plan)
-    }
-
-    fn public_for_clients(&self) -> impl Iterator<Item = String> {
-        [&self.clients].into_iter().chain(&self.sentinel).filter_map(PortAddress::public)
     }
 
     /// For the ports of clients and operators.
     fn refusals(&self, options: &ServeOptions) -> Vec<String> {
         let mut refusals = Vec::new();
 
-        let public = Vec::from_iter(self.public_for_clients()).join(" and ");
-        let is_guarded = options.access.password.is_set() || options.trust.trust_client_network;
-        if !public.is_empty() && !is_guarded {
-            refusals.push(format!(
-                "Other machines can reach {public}, and could read and write without a password. Set \
-                 --password-file or {VARIABLE}. Or set --trust-client-network, if only your clients can \
-                 reach this network"
-            ));
+        let ports = [&self.clients].into_iter().chain(&self.sentinel);
+        let public = Vec::from_iter(ports.filter_map(PortAddress::public)).join(" and ");
+        if !public.is_empty() && !options.trust.trust_client_network {
+            if !options.access.password.is_set() {
+                refusals.push(format!(
+                    "Other machines can reach {public}, and could read and write without a password. Set \
+                     --password-file or {VARIABLE}. Or set --trust-client-network, if only your clients can \
+                     reach this network"
+                ));
+            }
+            if !options.access.has_certificate() && !options.trust.allow_unencrypted_clients {
+                refusals.push(format!(
+                    "Clients would send the password and the data unencrypted to {public}. Set \
+                     --clients-certificate and --clients-key. Or set --allow-unencrypted-clients, if nobody \
+                     else can see this network's traffic"
+                ));
+            }
         }
 
         if let Some(public) = self.admin.public().filter(|_| options.tls.authority.is_none()) {
@@ -107,17 +113,6 @@ impl PortPlan {
             ));
         }
         refusals
-    }
-
-    fn warn_of_plain_passwords(&self, options: &ServeOptions) {
-        if options.trust.trust_client_network || options.access.has_certificate() {
-            return;
-        }
-        for public in self.public_for_clients() {
-            warn!(
-                "clients send the password unencrypted to {public}: use --clients-certificate and --clients-key"
-            );
-        }
     }
 }
 
@@ -149,9 +144,10 @@ fn idle_variables() -> Vec<String> {
     for (name, value) in std::env::vars_os() {
         let name = name.to_string_lossy().into_owned();
         let upper = name.to_uppercase();
-        let is_related = ["QUOR", "PASSW", "PASW", "REQUIREPASS", "TRUST_NODE", "TRUST_CLIENT"]
-            .iter()
-            .any(|part| upper.contains(part));
+        let is_related =
+            ["QUOR", "PASSW", "PASW", "REQUIREPASS", "TRUST_NODE", "TRUST_CLIENT", "UNENCRYPTED"]
+                .iter()
+                .any(|part| upper.contains(part));
         // Any other name may hold its value, after a mistyped `=`.
         let is_plain =
             name.trim().chars().all(|it| it.is_ascii_alphanumeric() || "_-".contains(it));

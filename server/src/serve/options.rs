@@ -39,7 +39,7 @@ pub(crate) struct ServeOptions {
     /// Waits until `quorate members add` adds this node to a cluster that exists
     #[arg(long)]
     pub(crate) join: bool,
-    /// The address for Redis clients. One that other machines reach needs a password
+    /// The address for Redis clients. One that other machines reach needs a password and a certificate
     #[arg(long, default_value = "127.0.0.1:6379", value_name = "HOST:PORT", value_parser = address)]
     pub(crate) clients: String,
     /// The address that SENTINEL and `status` give to clients, if they cannot reach this node at `--clients`

@@ -29,13 +29,17 @@ class CheckedKubelet(Kubelet):
 
     is_down = False
     writes = 0
+    client_flags = ""
+
+    def redis(self, address: str, command: str) -> str:
+        return run(f"REDISCLI_AUTH={PASSWORD} redis-cli {self.client_flags} -h {address} {command}").strip()
 
     def terminate(self, name: str) -> None:
         super().terminate(name)
         if self.is_down:
             return
         address = next(pod.address for pod in self.pods.values() if pod.is_ready)
-        reply = run(f"REDISCLI_AUTH={PASSWORD} redis-cli -h {address} incr deletions").strip()
+        reply = self.redis(address, "incr deletions")
         self.writes += 1
         assert reply == str(self.writes), f"no write without {name}: {reply}"
 
@@ -80,10 +84,12 @@ def in_pod(name: str, command: str) -> bool:
 
 
 def the_last_release_upgrades_pod_by_pod(released: str, manifests: str) -> None:
-    run(f"sed s/quorate:local/quorate:released/ {released} | kubectl apply --filename -")
+    """The cluster has no TLS yet."""
+    edits = "s/quorate:local/quorate:released/; /QUORATE_TRUST_NODE_NETWORK/s/# //"
+    run(f"sed '{edits}' {released} | kubectl apply --filename -")
     wait_for_healthy(3)
     run(f"kubectl apply --filename {manifests}")
-    run("kubectl set env statefulset/quorate QUORATE_TRUST_NODE_NETWORK=true")
+    run("kubectl set env statefulset/quorate QUORATE_TRUST_NODE_NETWORK=true QUORATE_ALLOW_UNENCRYPTED_CLIENTS=true")
     assert roll_out(timeout=120) == (0, ["quorate-0", "quorate-1", "quorate-2"])
 
 
@@ -92,7 +98,9 @@ def a_full_stop_turns_tls_on() -> None:
         "quorate-certify shop-4f1c09 && kubectl create secret generic quorate-authority"
         " --from-file shop-4f1c09/authority.pem --from-file shop-4f1c09/authority.key"
     )
-    run("kubectl set env statefulset/quorate QUORATE_TRUST_NODE_NETWORK-")
+    run("kubectl set env statefulset/quorate QUORATE_TRUST_NODE_NETWORK- QUORATE_ALLOW_UNENCRYPTED_CLIENTS-")
+    run("cp shop-4f1c09/authority.pem trusted.pem")
+    kubelet.client_flags = "--tls --cacert trusted.pem"
     set_image("secure")
     kubelet.is_down = True
     before = len(kubelet.deleted)
@@ -104,7 +112,7 @@ def a_full_stop_turns_tls_on() -> None:
 
 
 def the_authority_changes_in_three_steps() -> None:
-    run("quorate-certify next")
+    run("quorate-certify next && cat next/authority.pem >>trusted.pem")
     old, new = "shop-4f1c09/authority", "next/authority"
     for step, trusted in enumerate([[old, new], [new, old], [new]]):
         Path("authority.pem").write_text("".join(Path(f"{it}.pem").read_text() for it in trusted))
@@ -214,7 +222,7 @@ def a_cluster_without_a_majority_returns(crashing: list[str]) -> None:
     assert (code, sorted(evicted)) == (0, sorted(kubelet.pods))
     kubelet.is_down = False
     address = kubelet.pods["quorate-0"].address
-    assert run(f"REDISCLI_AUTH={PASSWORD} redis-cli -h {address} get deletions").strip() == str(kubelet.writes)
+    assert kubelet.redis(address, "get deletions") == str(kubelet.writes)
 
 
 start_control_plane()

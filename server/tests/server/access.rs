@@ -271,14 +271,16 @@ fn clients_of_both_versions_of_tls_accept_the_certificate_of_the_manual() {
     let mut cluster = Cluster::plan_founding("manual", &[1]);
     let examples =
         crate::page::examples(include_str!("../../../docs/operate/tls-and-passwords.md"));
-    let example = examples.iter().find(|it| it.command.contains("-out clients.pem"));
-    let (mut bash, folder) = (std::process::Command::new("bash"), cluster.folder.path().to_owned());
-    bash.args(["-c", &example.expect("the page has it").command]).current_dir(&folder);
-    assert!(bash.output().expect("there is bash").status.success());
-    let (chain, key) = (folder.join("clients.pem"), folder.join("clients.key"));
+    let example = examples.iter().find(|it| it.command.contains("quorate-certify"));
+    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    let mut bash = std::process::Command::new("bash");
+    bash.args(["-c", &format!("{root}/{}", example.expect("the page has it").command)]);
+    assert!(bash.current_dir(&cluster.folder).output().expect("there is bash").status.success());
+    let [chain, key, authority] = ["clients.pem", "clients.key", "authority.pem"]
+        .map(|name| cluster.folder.path().join("shop-4f1c09").join(name));
     cluster.add_arguments(1, &["--clients-certificate", text(&chain), "--clients-key", text(&key)]);
     cluster.start_all();
-    let trusted = CertificateDer::from_pem_file(chain).expect("it is a certificate");
+    let trusted = CertificateDer::from_pem_file(authority).expect("it is a certificate");
     for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
         // The client connects to loopback, and only compares this name with the certificate.
         let replies = over_version(version, (cluster.port(1), "10.0.0.1"), &trusted, b"PING\r\n");

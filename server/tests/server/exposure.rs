@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::access::certify_until;
+use crate::client::Client;
 use crate::cluster::{Cluster, Process, QUORATE, eventually, has, skipped, text};
 
 /// The machine has the address 192.0.2.1, in a network that leads nowhere.
@@ -12,6 +13,7 @@ const HOSTS: &str = "127.0.1.1 inner\n192.0.2.1 outer\n127.0.0.1 both\n192.0.2.1
 const MACHINE: &str =
     "mount --bind hosts /etc/hosts && ip link set lo up && ip address add 192.0.2.1/32 dev lo";
 const CLIENT_FLAG: &str = "--trust-client-network";
+const PLAIN_FLAG: &str = "--allow-unencrypted-clients";
 const NODE_FLAG: &str = "--trust-node-network";
 
 /// A cluster whose folder has a file of hosts. `None` without the right to create namespaces.
@@ -72,6 +74,12 @@ fn certificates(cluster: &Cluster) -> String {
     format!("--authority={own} --certificate={own} --key={key}")
 }
 
+/// The flags for TLS for clients.
+fn client_certificate(cluster: &Cluster) -> String {
+    let [chain, key] = certify_until(cluster, "outer", 2100);
+    format!("--clients-certificate={chain} --clients-key={key}")
+}
+
 #[test]
 fn a_public_port_for_clients_needs_a_password_or_its_flag() {
     let Some(cluster) = plan() else { return };
@@ -83,16 +91,53 @@ fn a_public_port_for_clients_needs_a_password_or_its_flag() {
             let words = [flag, host, "--password-file", CLIENT_FLAG];
             assert_refused(folder, &format!("{flag}={host}:1"), &words);
         }
-        for other in [NODE_FLAG, &tls, "QUORATE_TRUST_CLIENT_NETWORK=false"] {
+        for other in [
+            NODE_FLAG,
+            &tls,
+            PLAIN_FLAG,
+            &client_certificate(&cluster),
+            "QUORATE_TRUST_CLIENT_NETWORK=false",
+        ] {
             assert_refused(folder, &format!("{flag}=outer:1 {other}"), &[CLIENT_FLAG]);
         }
     }
 
     fs::write(folder.join("word"), "s3cret").unwrap();
     fs::write(folder.join("q.toml"), "trust-client-network = true").unwrap();
-    for guard in ["--password-file=word", "QUORATE_PASSWORD=s3cret", CLIENT_FLAG, "--config=q.toml"]
-    {
+    let encrypted = format!("--password-file=word {}", client_certificate(&cluster));
+    let plain = format!("QUORATE_PASSWORD=s3cret {PLAIN_FLAG}");
+    for guard in [&encrypted, &plain, CLIENT_FLAG, "--config=q.toml"] {
         assert_eq!(try_start(folder, &format!("--clients=outer:1 --sentinel=0:2 {guard}")), Ok(()));
+    }
+}
+
+#[test]
+fn a_password_crosses_no_network_unencrypted_without_a_flag() {
+    let Some(cluster) = plan() else { return };
+    let folder = cluster.folder.path();
+    let between_nodes = certificates(&cluster);
+
+    for flag in ["--clients", "--sentinel"] {
+        let settings = format!("{flag}=outer:1 QUORATE_PASSWORD=s3cret");
+        for other in ["", NODE_FLAG, &between_nodes, "QUORATE_ALLOW_UNENCRYPTED_CLIENTS=false"] {
+            let words = [flag, "unencrypted", "--clients-certificate", PLAIN_FLAG];
+            assert_refused(folder, &format!("{settings} {other}"), &words);
+        }
+        for guard in [&client_certificate(&cluster), PLAIN_FLAG, CLIENT_FLAG] {
+            assert_eq!(try_start(folder, &format!("{settings} {guard}")), Ok(()));
+        }
+    }
+    assert_eq!(try_start(folder, "--clients=inner:1 QUORATE_PASSWORD=s3cret"), Ok(()));
+}
+
+#[test]
+fn no_flag_makes_a_password_optional() {
+    for flag in [PLAIN_FLAG, CLIENT_FLAG] {
+        let mut cluster = Cluster::plan_founding("trusted", &[1]);
+        cluster.set_shell(1, "export QUORATE_PASSWORD=word");
+        cluster.add_arguments(1, &[flag]);
+        cluster.start_all();
+        Client::new(cluster.port(1)).check(&[("GET a", "-NOAUTH"), ("AUTH word", "+OK")]);
     }
 }
 

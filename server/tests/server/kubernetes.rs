@@ -18,6 +18,7 @@ use crate::page::{Example, examples, is_as_shown};
 
 const NAMESPACE: &str = "shop";
 const PASSWORD: &str = "the secret";
+const AUTHORITY: &str = "quorate-authority/authority.pem";
 const MOST_PODS: usize = 5;
 /// `kubectl exec POD -- COMMAND`, with the variables that `Pods::start` has saved.
 const KUBECTL_EXEC: &str = r#"kubectl() ( source "$2.variables" && until [ "$1" = -- ]; do shift; done && shift && "$@" )"#;
@@ -125,9 +126,37 @@ fn a_pod_without_the_authority_runs_only_if_it_trusts_the_network() {
     assert_eq!(pods.running.remove(&0).unwrap().0.wait().unwrap().code(), Some(2));
     assert!(!pods.volume(0).join("node").exists());
 
-    (0..3).for_each(|pod| pods.start_with(pod, &[("QUORATE_TRUST_NODE_NETWORK", "true")]));
+    let nodes = ("QUORATE_TRUST_NODE_NETWORK", "true");
+    pods.start_with(0, &[nodes]);
+    pods.wait_for_log(0, "set QUORATE_ALLOW_UNENCRYPTED_CLIENTS=true");
+    assert_eq!(pods.running.remove(&0).unwrap().0.wait().unwrap().code(), Some(2));
+
+    let clients = ("QUORATE_ALLOW_UNENCRYPTED_CLIENTS", "true");
+    (0..3).for_each(|pod| pods.start_with(pod, &[nodes, clients]));
     (0..3).for_each(|pod| pods.wait_for(pod, "readinessProbe"));
     pods.shell("kubectl exec quorate-1 -- quorate status");
+    let ping = format!("REDISCLI_AUTH='{PASSWORD}' redis-cli -h {} ping", pods.address(1));
+    assert_eq!(pods.shell(&ping), "PONG");
+}
+
+#[test]
+fn a_pod_shows_clients_a_certificate_for_its_service_and_for_itself() {
+    let Some(mut pods) = Pods::new() else { return };
+    pods.start(0);
+    pods.wait_until_it_runs(0);
+
+    let address = pods.address(0);
+    for (port, host) in [
+        (6379, "hostname quorate"),
+        (6379, "hostname quorate.shop.svc.cluster.local"),
+        (26379, "hostname quorate-0.quorate-peers"),
+        (6379, &format!("ip {address}")),
+    ] {
+        pods.shell(&format!(
+            "openssl s_client -connect {address}:{port} -CAfile {AUTHORITY} -verify_return_error \
+             -verify_{host} </dev/null"
+        ));
+    }
 }
 
 #[test]
@@ -396,7 +425,9 @@ impl Pods {
 
     fn redis(&self, pod: usize, words: &[&str]) -> String {
         let (host, port) = (self.address(pod), port(container(&self.objects), "redis"));
-        let client = format!("REDISCLI_AUTH='{PASSWORD}' redis-cli -h {host} -p {port}");
+        let client = format!(
+            "REDISCLI_AUTH='{PASSWORD}' redis-cli --tls --cacert {AUTHORITY} -h {host} -p {port}"
+        );
         eventually("the node has a leader", || {
             let reply = self.shell(&format!("{client} {}", words.join(" ")));
             (!reply.starts_with("TRYAGAIN") && !reply.starts_with("UNKNOWN")).then_some(reply)

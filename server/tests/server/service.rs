@@ -5,7 +5,6 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::access::certify_until;
 use crate::client::Client;
 use crate::cluster::{Cluster, QUORATE, eventually, free_port, has, has_openssl_3, text};
 
@@ -115,10 +114,17 @@ fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     let mut cluster = Cluster::plan_founding("example", &[1]);
     let folder = text(cluster.folder.path()).to_owned();
     let monitor = free_port();
-    let [own, key] = certify_until(&cluster, "node-1.example.quorate", 2100);
-    for (name, source) in [("authority.pem", &own), ("node.pem", &own), ("node.key", &key)] {
-        std::fs::copy(source, format!("{folder}/{name}")).expect("the folder is writable");
+    if !(has_openssl_3() && has("redis-cli", "redis-tools")) {
+        return;
     }
+    let mut certify = Command::new(format!("{DEPLOY}/quorate-certify"));
+    certify.args(["example", "node-1", "clients=127.0.0.1"]).current_dir(&folder);
+    assert!(certify.status().expect("it runs").success());
+    for made in ["authority.pem", "node-1.pem", "node-1.key", "clients.pem", "clients.key"] {
+        let installed = format!("{folder}/{}", made.replace("-1", ""));
+        std::fs::copy(format!("{folder}/example/{made}"), installed).expect("it was made");
+    }
+    let authority = format!("{folder}/authority.pem");
     // The flags of the test replace the file's addresses.
     let file = format!("{folder}/quorate.toml");
     let settings = deployed("quorate.toml").replace("/etc/quorate", &folder);
@@ -129,10 +135,16 @@ fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     cluster.start(1);
 
     // With the flag, the harness adds the node's id to its address.
-    cluster.operate(1, &["status", "--config", &file, "--authority", &own]);
-    let mut client = Client::new(cluster.port(1));
-    client.check(&[("PING", "-NOAUTH"), ("AUTH word", "+OK")]);
-    assert_eq!(client.insist("SET a 1"), "+OK\r\n");
+    cluster.operate(1, &["status", "--config", &file, "--authority", &authority]);
+    assert!(!Client::new(cluster.port(1)).try_call("AUTH word").is_ok_and(|it| it == "+OK\r\n"));
+    let set = |password: &str| {
+        let mut client = Command::new("redis-cli");
+        client.args(["--tls", "--cacert", &authority, "-p", &cluster.port(1).to_string()]);
+        let output = client.args(["set", "a", "1"]).env("REDISCLI_AUTH", password).output();
+        String::from_utf8(output.expect("it runs").stdout).expect("it prints text")
+    };
+    assert!(set("wrong").starts_with("NOAUTH"));
+    eventually("a client writes over TLS", || (set("word") == "OK\n").then_some(()));
 
     let mut scraper = Client::new(monitor);
     scraper.send("GET /metrics HTTP/1.0\r\n\r\n");
@@ -190,6 +202,33 @@ fn the_script_for_certificates_keeps_its_authority_and_hides_its_keys() {
 
     std::fs::remove_file(path("authority.key")).expect("it exists");
     assert_eq!((certify("shop node-1"), files()), (Some(1), first));
+}
+
+#[test]
+fn the_certificate_for_clients_names_its_hosts_and_admits_no_operator() {
+    if !has_openssl_3() {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("the temporary folder is writable");
+    let run = |program: &str, words: &str| {
+        let mut command = Command::new(program);
+        command.args(words.split(' ')).current_dir(&folder).output().expect("it runs").status.code()
+    };
+    let certify = |name| run(&format!("{DEPLOY}/quorate-certify"), &format!("shop {name}"));
+    let verifies = |demand: &str| {
+        let words =
+            format!("verify -x509_strict -CAfile shop/authority.pem {demand} shop/clients.pem");
+        run("openssl", &words) == Some(0)
+    };
+
+    assert_eq!(["clients", "clients=", "clients=a,,b", "clients=a/b"].map(certify), [Some(2); 4]);
+    assert_eq!(certify("clients=10.0.0.1,db.example,::1,1st.example"), Some(0));
+    for host in ["ip 10.0.0.1", "ip ::1", "hostname db.example", "hostname 1st.example"] {
+        assert!(verifies(&format!("-purpose sslserver -verify_{host}")), "{host}");
+    }
+    for demand in ["-verify_ip 10.0.0.2", "-verify_hostname other.example", "-purpose sslclient"] {
+        assert!(!verifies(demand), "{demand}");
+    }
 }
 
 #[test]
