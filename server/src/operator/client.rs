@@ -19,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::recipient::PasswordRecipients;
 use super::status::size;
 use crate::admin::password::authorization;
 use crate::admin::report::{NodeReport, Problem};
@@ -55,6 +56,7 @@ pub(super) struct AdminClient {
     security: Security,
     /// A header `Authorization` for each password. An error matters only if the node asks for a password.
     authorizations: Result<Vec<String>, String>,
+    recipients: PasswordRecipients,
     cluster: ClusterId,
     /// Whether the operator has named the cluster.
     is_named: bool,
@@ -102,6 +104,7 @@ impl AdminClient {
         Ok(AdminClient {
             security: target.tls.security()?,
             authorizations: target.authorizations(),
+            recipients: PasswordRecipients::new(target.password.password_file.as_deref()),
             cluster,
             is_named: target.cluster.is_some(),
             address: address(host).map_err(|error| format!("--admin: {error}"))?,
@@ -162,7 +165,7 @@ impl AdminClient {
             progress.show(&format!("{doing}: {} s{moved}", began.elapsed().as_secs()));
 
             // Even an error will do. If the node has ended, the work fails by itself.
-            let health = self.send(Method::GET, "/health", Body::empty());
+            let health = self.send_with(&[], Method::GET, "/health", Body::empty());
             if timeout(SIGN_OF_LIFE, health).await.is_err() {
                 return;
             }
@@ -192,6 +195,16 @@ impl AdminClient {
         path: &str,
         body: Body,
     ) -> Result<Response<Incoming>, CommandError> {
+        self.send_with(self.authorizations.as_deref().unwrap_or_default(), method, path, body).await
+    }
+
+    async fn send_with(
+        &self,
+        authorizations: &[String],
+        method: Method,
+        path: &str,
+        body: Body,
+    ) -> Result<Response<Incoming>, CommandError> {
         let stream = self.connect().await?;
         let mut request = Request::builder()
             .method(method)
@@ -201,8 +214,12 @@ impl AdminClient {
             .header(header::CONTENT_TYPE, "application/json");
         // The password travels unencrypted, so it never leaves this machine.
         let is_local = stream.peer_addr().is_ok_and(|it| is_loopback(&it));
-        for value in self.authorizations.iter().flatten().filter(|_| is_local) {
-            request = request.header(header::AUTHORIZATION, value);
+        if is_local && !authorizations.is_empty() {
+            let judged = self.recipients.check(&stream).await;
+            judged.map_err(|why| format!("the node at {} {why}", self.address))?;
+            for value in authorizations {
+                request = request.header(header::AUTHORIZATION, value);
+            }
         }
         let answer = self.exchange_securely(stream, request.body(body)?).await?;
 

@@ -6,6 +6,7 @@ mod destination;
 mod forget;
 mod may_stop;
 mod readmit;
+mod recipient;
 mod recover;
 mod status;
 mod survey;

@@ -23,7 +23,7 @@ mod info;
 pub(crate) mod memory;
 pub(crate) mod metrics;
 mod mixing;
-mod neighbours;
+pub(crate) mod neighbours;
 pub(crate) mod options;
 pub(crate) mod password_file;
 pub(crate) mod passwords;

@@ -45,7 +45,11 @@ pub(super) async fn judge(
     }
 }
 
-async fn wait_for_owner(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<u32>> {
+/// The user whose program has the socket with these ends, if one accepts it within about a second.
+pub(crate) async fn wait_for_owner(
+    local: SocketAddr,
+    remote: SocketAddr,
+) -> io::Result<Option<u32>> {
     // A flood of connections takes only one thread.
     static TURN: Semaphore = Semaphore::const_new(1);
 

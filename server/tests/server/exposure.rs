@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use crate::access::certify_until;
 use crate::client::Client;
 use crate::cluster::{Cluster, Process, QUORATE, eventually, has, skipped, text};
+use crate::other_users::{AS_NOBODY, can_become_nobody};
 
 /// The machine has the address 192.0.2.1, in a network that leads nowhere.
 const HOSTS: &str = "127.0.1.1 inner\n192.0.2.1 outer\n127.0.0.1 both\n192.0.2.1 both\n";
@@ -247,16 +248,13 @@ fn a_node_on_loopback_deals_with_a_new_member_elsewhere_only_with_its_flag() {
 
 #[test]
 fn a_node_with_a_password_refuses_the_node_of_another_user_unless_it_trusts_the_network() {
-    // That user may ignore the permissions of files, to reach the program and the test's folder.
-    let other = "setpriv --reuid=65534 --inh-caps=+dac_override --ambient-caps=+dac_override";
-    let tried = Command::new("env").args(other.split(' ')).arg("true").output();
-    if !tried.is_ok_and(|it| it.status.success()) {
-        return skipped("this test needs `setpriv`, and the right to become another user");
+    if !can_become_nobody() {
+        return;
     }
 
     let mut cluster = Cluster::plan_founding("users", &[1, 2]);
     cluster.set_shell(1, "export QUORATE_PASSWORD=word");
-    cluster.set_shell(2, &format!("set -- {other} \"$@\""));
+    cluster.set_shell(2, &format!("set -- {AS_NOBODY} \"$@\""));
     cluster.start(1);
     cluster.start(2);
 

@@ -33,6 +33,7 @@ mod messages;
 mod mistakes;
 mod operating;
 mod operations;
+mod other_users;
 mod page;
 mod passwords;
 mod pipelines;
