@@ -30,6 +30,7 @@
 //! * **Network failures** are detected by pings and pongs. If the other side is silent, the node
 //!   opens a new connection. A failure that lasts or repeats becomes a warning and a [`LinkTrouble`].
 
+mod anchors;
 mod backoff;
 pub mod codec;
 mod credentials;
@@ -61,6 +62,7 @@ mod samples;
 pub(crate) mod screen;
 mod seats;
 mod shared;
+mod signed;
 mod snapshot;
 mod status;
 pub mod tls;

@@ -20,11 +20,7 @@ pub(super) const AUTHORITY_FILE: &str = "file of the authority";
 pub fn certificate_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let file = "file of the certificate";
 
-    let contents = PemContents::read(file, pem)?.with_certificates(file)?;
-    if !contents.lists.is_empty() {
-        warn!(file, "a revocation list counts only in the file of the authority");
-    }
-    Ok(contents.certificates)
+    Ok(PemContents::without_lists(file, pem)?.with_certificates(file)?.certificates)
 }
 
 /// Reads an unencrypted private key.
@@ -34,7 +30,7 @@ pub fn certificate_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Tls
 pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     let file = "file of the private key";
 
-    let mut keys = PemContents::read(file, pem)?.keys.into_iter();
+    let mut keys = PemContents::without_lists(file, pem)?.keys.into_iter();
     let error = match (keys.next(), keys.next()) {
         (Some(key), None) => return Ok(key),
         (None, _) => "the file contains no unencrypted private key",
@@ -55,6 +51,14 @@ impl PemContents {
     /// Has at least one certificate.
     pub(super) fn of_authority(pem: &[u8]) -> Result<PemContents, TlsError> {
         PemContents::read(AUTHORITY_FILE, pem)?.with_certificates(AUTHORITY_FILE)
+    }
+
+    fn without_lists(file: &'static str, pem: &[u8]) -> Result<PemContents, TlsError> {
+        let mut contents = PemContents::read(file, pem)?;
+        for RevocationList { line, .. } in contents.lists.drain(..) {
+            warn!(file, line, "a revocation list counts only in the file of the authority");
+        }
+        Ok(contents)
     }
 
     fn read(file: &'static str, pem: &[u8]) -> Result<PemContents, TlsError> {

@@ -16,6 +16,8 @@ const LINE_COMMENTS: [&str; 3] = ["#", "//", ";"];
 const RULES: [&str; 3] = ["---", "===", "***"];
 /// `openssl x509 -text` prints this before and after the fields, which may have any characters.
 const AROUND_FIELDS: &str = "Signature Algorithm:";
+/// `openssl crl -text` begins with this.
+const LIST_TITLE: &str = "Certificate Revocation List (CRL):";
 
 /// The text from BEGIN to END, decoded.
 pub(super) struct PemBlock {
@@ -29,6 +31,8 @@ pub(super) struct PemBlock {
 pub(super) fn blocks(file: &str, bytes: &[u8]) -> Result<Vec<PemBlock>, String> {
     let text = encoding_rs::UTF_8.decode(bytes).0.replace("\r\n", "\n").replace('\r', "\n");
     let text = PemText(&text);
+    text.check_for_binary()?;
+    text.check_described_lists()?;
 
     let mut blocks = Vec::new();
     let mut done = 0;
@@ -90,6 +94,32 @@ impl PemText<'_> {
         is_whole.then_some(end)
     }
 
+    /// DER begins with the byte of `0`, so it could pass for a title. It always has one of these bytes.
+    fn check_for_binary(&self) -> Result<(), String> {
+        let Some(at) = self.0.find(|it| it < '\t') else { return Ok(()) };
+        Err(format!(
+            "line {} has binary data, such as DER, or text in another encoding: convert that part with \
+             openssl, or delete it",
+            self.line_number(at)
+        ))
+    }
+
+    /// With `-noout`, OpenSSL only describes a list, and that text revokes nothing.
+    fn check_described_lists(&self) -> Result<(), String> {
+        for (at, _) in self.0.match_indices(LIST_TITLE) {
+            let description = self.0[at + LIST_TITLE.len()..].split(LIST_TITLE).next();
+            let next_block = description.and_then(|it| it.split_once(BEGIN));
+            if !next_block.is_some_and(|(_, block)| block.starts_with("X509 CRL")) {
+                return Err(format!(
+                    "line {} describes a revocation list, but its block is missing: append that block, or \
+                     delete the description",
+                    self.line_number(at)
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks text that lies outside all blocks.
     fn check_notes(&self, range: Range<usize>) -> Result<(), String> {
         let notes = &self.0[range.clone()];
@@ -135,11 +165,13 @@ fn is_harmless(line: &str) -> bool {
     line.is_empty() || is_comment(line) || is_title && !line.split_whitespace().any(is_bracket)
 }
 
-/// Whether the line is left of a block that has lost its BEGIN. In base64, a certificate begins with `MI`.
+/// Whether the line is left of a block that has lost its BEGIN. In base64, DER begins with `MA` to `MI`.
 fn is_rest_of_block(line: &str) -> bool {
     let is_base64 = line.chars().all(|it| it.is_ascii_alphanumeric() || "+/=".contains(it));
     let is_marker = line.strip_prefix(DASHES).is_some_and(|it| it.starts_with(char::is_alphabetic));
-    is_marker || line.starts_with("MI") && line.len() >= 64 && is_base64
+    let is_der =
+        matches!(line.as_bytes(), [b'M', b'A'..=b'I', ..]) && line.len() >= 40 && is_base64;
+    is_marker || is_der
 }
 
 /// OpenSSL skips an indented block, so an indentation is a mark, unless all blocks have one.

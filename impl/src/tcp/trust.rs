@@ -8,9 +8,11 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tracing::warn;
 use webpki::{Cert, EndEntityCert, Error, KeyUsage, VerifiedPath};
 
+use super::anchors::{ListedAuthority, unrevoked};
 use super::credentials::provider;
 use super::pem::{AUTHORITY_FILE, PemContents};
-use super::revocation::{RevocationList, key_of};
+use super::revocation::RevocationList;
+use super::signed::key_of;
 use super::tls::TlsError;
 
 /// What the file of the authority says.
@@ -26,9 +28,14 @@ impl Trust {
         let file = AUTHORITY_FILE;
         let PemContents { certificates, mut lists, .. } = PemContents::of_authority(authority)?;
 
-        let all = store(certificates.iter());
+        let all: Option<Vec<_>> = certificates.iter().map(ListedAuthority::from_der).collect();
+        let damaged =
+            || TlsError::Pem { file, error: "a certificate is damaged: copy it again".into() };
+        let all = all.ok_or_else(damaged)?;
+
+        let anchors = Vec::from_iter(all.iter().map(|it| it.anchor.clone()));
         for list in &mut lists {
-            if !list.find_signer(&all.roots) {
+            if !list.find_signer(&anchors) {
                 warn!(
                     file,
                     line = list.line,
@@ -38,7 +45,7 @@ impl Trust {
             }
         }
 
-        let roots = store(certificates.iter().filter(|it| !is_revoked_intermediate(it, &lists)));
+        let roots = RootCertStore { roots: unrevoked(&all, &lists) };
         if roots.is_empty() {
             return Err(TlsError::Pem {
                 file,
@@ -72,23 +79,12 @@ impl Trust {
         let issuers = path.intermediate_certificates().map(Cert::subject_public_key_info);
 
         for (certificate, issuer) in certificates.zip(issuers.chain([key_of(path.anchor())])) {
-            if self.lists.iter().any(|list| list.names(certificate) && list.speaks_for(&issuer)) {
+            let names =
+                |list: &&RevocationList| list.names(certificate.issuer(), certificate.serial());
+            if self.lists.iter().filter(names).any(|list| list.speaks_for(&issuer)) {
                 return Err(Error::CertRevoked);
             }
         }
         Ok(())
     }
-}
-
-/// The reader of the file has parsed each certificate already, so none is left out.
-fn store<'a>(certificates: impl Iterator<Item = &'a CertificateDer<'static>>) -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates.cloned());
-    roots
-}
-
-/// A path ends at an intermediate authority that stands in the file, so no path would show its revocation.
-fn is_revoked_intermediate(certificate: &CertificateDer<'_>, lists: &[RevocationList]) -> bool {
-    EndEntityCert::try_from(certificate)
-        .is_ok_and(|it| it.issuer() != it.subject() && lists.iter().any(|list| list.names(&it)))
 }

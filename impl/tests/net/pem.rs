@@ -187,6 +187,52 @@ fn a_second_key_and_a_block_of_an_unknown_kind_are_refused() {
     assert!(unknown.is_err_and(|error| error.to_string().contains("convert it")));
 }
 
+#[test]
+fn a_part_in_der_or_in_bare_base64_is_refused_wherever_it_stands() {
+    let authority = Authority::new();
+    let root = authority.root_pem();
+    let (chain, key) = authority.pem(1, 4000);
+    let error_of = |parts: &[&[u8]]| {
+        let read = Tls::from_pem(&parts.concat(), chain.as_bytes(), key.as_bytes());
+        read.expect_err("a part is not PEM").to_string()
+    };
+
+    for block in [authority.list(&[2], 4000), Authority::new().root_pem(), key.clone()] {
+        let der = pem::parse(&block).expect("it is PEM").into_contents();
+        for before in ["", &root, &format!("{root}# The list: ")] {
+            for after in ["", &format!("\n{root}")] {
+                let error = error_of(&[before.as_bytes(), &der, after.as_bytes()]);
+                assert!(error.contains("binary data"), "{error}");
+            }
+        }
+
+        let base64 = block.lines().nth(1).expect("it has content");
+        for width in [60, 64] {
+            let error = error_of(&[root.as_bytes(), &base64.as_bytes()[..width]]);
+            assert!(error.contains("is damaged"), "{error}");
+        }
+    }
+    assert!(is_trusted(
+        &format!("MyCompanyRootCertificateAuthorityOfTheYear2031\n{root}"),
+        &chain,
+        &key
+    ));
+}
+
+#[test]
+fn the_description_of_a_list_is_refused_without_its_block() {
+    let authority = Authority::new();
+    let (root, list) = (authority.root_pem(), authority.list(&[2], 4000));
+    let (chain, key) = authority.pem(1, 4000);
+    let text = "Certificate Revocation List (CRL):\nRevoked Certificates:\n    Serial Number: 02\n";
+
+    assert!(is_trusted(&[&root, text, &list, text, &list].concat(), &chain, &key));
+    for parts in [&[&root, text][..], &[text, &root, &list], &[&root, text, text, &list]] {
+        let refused = read(&parts.concat(), &chain, &key);
+        assert!(refused.is_err_and(|error| error.to_string().contains("its block is missing")));
+    }
+}
+
 /// What reading these files logs. As with tracing's feature `log`, each new span is a line too.
 pub(crate) fn warnings([authority, chain, key]: &[String; 3]) -> Vec<String> {
     // With only one subscriber, a test without any could disable a warning for all threads.
@@ -213,6 +259,7 @@ fn healthy_files_cause_no_warning_and_each_warning_names_its_file() {
     let request = authority.root_pem().replace("CERTIFICATE", "CERTIFICATE REQUEST");
     for (position, name, addition) in [
         (1, "file of the certificate", &list),
+        (2, "file of the private key", &list),
         (1, "file of the certificate", &request),
         (0, "file of the authority", &disabled),
         (1, "file of the certificate", &disabled),

@@ -112,6 +112,63 @@ async fn an_intermediate_authority_revokes_and_is_revoked() {
     }
 }
 
+/// All intermediate authorities here have one name, and so have all roots.
+#[tokio::test]
+async fn a_revocation_reaches_all_that_descends_from_it_and_nothing_else() {
+    let root = Authority::new();
+    let middle = root.intermediate(50);
+    let lower = middle.intermediate(51);
+    let lowest = lower.intermediate(52);
+    let sibling = root.intermediate(53);
+    let namesake = Authority::new();
+    let family = [&middle, &lower, &lowest, &sibling];
+    let mut certificates =
+        Vec::from_iter(family.iter().chain([&&root, &&namesake]).map(|it| it.root_pem()));
+
+    // An operator may show its own certificate alone, or the authorities above it too.
+    let operator = |at: usize, shown: &[&Authority]| {
+        let (own, key) = operator_pem(family[at], OPERATOR);
+        let above: String = shown.iter().map(|it| it.root_pem()).collect();
+        (at, tls(&root.root_pem(), (own + &above, key)))
+    };
+    let mut operators = Vec::from_iter((0..family.len()).map(|at| operator(at, &[])));
+    operators.push(operator(2, &[&lowest, &lower, &middle]));
+
+    for (list, admitted) in [
+        (root.list(&[7], NEVER), [true; 4]),
+        (root.list(&[50], NEVER), [false, false, false, true]),
+        (middle.list(&[51], NEVER), [true, false, false, true]),
+        (namesake.list(&[50], NEVER), [true; 4]),
+        (sibling.list(&[51], NEVER), [true; 4]),
+    ] {
+        // The order in the file does not matter.
+        certificates.reverse();
+        let node = tls(&(certificates.concat() + &list), root.pem(1, NEVER));
+        for (at, operator) in &operators {
+            assert_eq!(handshake(&node, operator).await.0, admitted[*at], "{at} of {admitted:?}");
+        }
+    }
+}
+
+#[test]
+fn an_authority_that_does_not_count_or_escapes_a_list_gets_a_warning() {
+    let root = Authority::new();
+    let middle = root.intermediate(50);
+    let (chain, key) = root.pem(1, NEVER);
+    let with =
+        |rest: &[String]| warnings(&[root.root_pem() + &rest.concat(), chain.clone(), key.clone()]);
+
+    assert_eq!(with(&[middle.root_pem(), root.list(&[7], NEVER)]), [""; 0]);
+    let lines =
+        with(&[middle.root_pem(), middle.intermediate(51).root_pem(), root.list(&[50], NEVER)]);
+    assert!(lines.len() == 2 && lines.iter().all(|it| it.contains("is revoked, so")), "{lines:?}");
+
+    let orphan = middle.named_intermediate("lower", 51).root_pem();
+    assert_eq!(with(std::slice::from_ref(&orphan)), [""; 0]);
+    let lines = with(&[orphan, root.list(&[50], NEVER)]);
+    assert!(lines.len() == 1 && lines[0].contains("lacks the issuer"), "{lines:?}");
+}
+
 #[test]
 fn a_list_of_an_unknown_signer_gets_a_warning_and_a_damaged_list_is_refused() {
     let authority = Authority::new();

@@ -159,9 +159,13 @@ impl Authority {
 
     /// An authority whose certificate this one has signed, with this serial number.
     pub(crate) fn intermediate(&self, serial: u64) -> Authority {
+        self.named_intermediate("intermediate", serial)
+    }
+
+    pub(crate) fn named_intermediate(&self, name: &str, serial: u64) -> Authority {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, "intermediate");
+        params.distinguished_name.push(DnType::CommonName, name);
         params.serial_number = Some(serial.into());
         let key = KeyPair::generate().expect("the system has random numbers");
         Authority(CertifiedIssuer::signed_by(params, key, &self.0).expect("it can be signed"))
