@@ -25,12 +25,20 @@ const MOST_PER_NAME: usize = 16;
 type Found = Result<Vec<SocketAddr>, String>;
 type LookUp = fn(String) -> Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
-/// The outcome of one attempt, and the address that it was made for.
-pub(crate) type Dialed = (String, io::Result<TcpStream>);
+/// The outcome of one attempt.
+pub(crate) struct Dialed {
+    /// The address that the attempt was made for, which may be a name.
+    pub(crate) address: String,
+    /// Whether the peer has last answered at this very socket.
+    pub(crate) is_proven: bool,
+    pub(crate) outcome: io::Result<TcpStream>,
+}
 
 /// Remembers the look-ups of one peer's names.
 pub(crate) struct Dialer {
     names: Mutex<BTreeMap<String, Name>>,
+    /// Where the peer has last answered. It comes first among the addresses of its name.
+    proven: Mutex<Option<SocketAddr>>,
     look_up: LookUp,
     patience: Duration,
 }
@@ -64,7 +72,12 @@ impl Dialer {
     pub(crate) fn new(patience: Duration) -> Arc<Dialer> {
         let look_up: LookUp =
             |name| Box::pin(async { Ok(tokio::net::lookup_host(name).await?.collect()) });
-        Arc::new(Dialer { names: Mutex::default(), look_up, patience })
+        Arc::new(Dialer { names: Mutex::default(), proven: Mutex::default(), look_up, patience })
+    }
+
+    /// The peer has answered at this socket.
+    pub(crate) fn prove(&self, socket: SocketAddr) {
+        *lock(&self.proven) = Some(socket);
     }
 
     /// Tries these addresses, in this order.
@@ -86,18 +99,31 @@ impl Dialer {
         name: String,
         report: mpsc::UnboundedSender<Dialed>,
     ) -> bool {
-        let found = match self.resolve(&name).await {
+        let mut found = match self.resolve(&name).await {
             Ok(found) => found,
             Err(error) => {
+                let outcome = Err(io::Error::other(error));
                 // Nobody listens once another attempt has succeeded.
-                let _ = report.send((name, Err(io::Error::other(error))));
+                let _ = report.send(Dialed { address: name, is_proven: false, outcome });
                 return false;
             }
         };
 
+        let proven = *lock(&self.proven);
+        found.sort_by_key(|it| Some(*it) != proven);
+
         let patience = self.patience;
-        staggered(found, move |address| connect(address, patience, name.clone(), report.clone()))
-            .await
+        let attempt = move |socket| {
+            let (address, report) = (name.clone(), report.clone());
+            async move {
+                let outcome = timeout(patience, TcpStream::connect(socket)).await;
+                let outcome = outcome.unwrap_or_else(|_| Err(io::Error::other("no answer")));
+                let is_connected = outcome.is_ok();
+                let _ = report.send(Dialed { address, is_proven: Some(socket) == proven, outcome });
+                is_connected
+            }
+        };
+        staggered(found, attempt).await
     }
 
     /// The addresses of a name. While the look-up is slow or fails, the earlier ones serve.
@@ -148,22 +174,6 @@ impl Dialer {
     }
 }
 
-/// Connects to one address of a name, and reports the outcome. Returns whether there is a connection.
-async fn connect(
-    address: SocketAddr,
-    patience: Duration,
-    name: String,
-    report: mpsc::UnboundedSender<Dialed>,
-) -> bool {
-    let outcome = match timeout(patience, TcpStream::connect(address)).await {
-        Ok(connected) => connected,
-        Err(_) => Err(io::Error::other("no answer")),
-    };
-    let is_connected = outcome.is_ok();
-    let _ = report.send((name, outcome));
-    is_connected
-}
-
 /// Begins an attempt for each item, after the previous one has failed or has had its head start. A connection
 /// may lead to the wrong node, so the attempts go on after a success. Returns whether there was one.
 async fn staggered<T, F>(items: Vec<T>, attempt: impl Fn(T) -> F) -> bool
@@ -210,7 +220,7 @@ mod tests {
                 Ok(name.split(' ').filter_map(|address| address.parse().ok()).collect())
             })
         };
-        Arc::new(Dialer { names: Mutex::default(), look_up, patience })
+        Arc::new(Dialer { names: Mutex::default(), proven: Mutex::default(), look_up, patience })
     }
 
     async fn live() -> io::Result<(TcpListener, SocketAddr)> {
@@ -234,7 +244,7 @@ mod tests {
         let mut attempts = dialer.dial(addresses.to_vec());
         loop {
             let next = timeout(LONG / 20, attempts.next()).await.expect("an attempt ends");
-            if let (_, Ok(stream)) = next? {
+            if let Ok(stream) = next?.outcome {
                 return stream.peer_addr().ok();
             }
         }

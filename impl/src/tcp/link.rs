@@ -1,17 +1,18 @@
 //! Opens a connection to another node, and checks that the right node answers.
 
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use quorate_spec::NodeId;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::dialer::{Attempts, Dialed};
 use super::fault::Fault;
 use super::founding;
 use super::greeting::{Greeting, Objection, Purpose};
 use super::identity::Incarnation;
 use super::peer::Peer;
+use super::peer_process::Vacancy;
 use super::peer_verification::take_answer;
 use super::shared::{Stream, TransportState};
 use super::tls::Security;
@@ -39,10 +40,14 @@ pub(crate) async fn open(
 
     let mut attempts = peer.dialer.dial(addresses.clone());
     let mut faults = Vec::new();
-    let mut is_vacant = true;
-    while let Some((address, dialed)) = attempts.next().await {
-        is_vacant &= dialed.as_ref().is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused);
-        let greeted = match dialed {
+    let mut vacancy = Vacancy::default();
+    while let Some(dialed) =
+        next_attempt(shared, peer, &mut attempts, is_first && vacancy.is_proven()).await
+    {
+        vacancy.note(&dialed);
+        let Dialed { address, outcome, .. } = dialed;
+        let socket = outcome.as_ref().ok().and_then(|stream| stream.peer_addr().ok());
+        let greeted = match outcome {
             Ok(stream) => {
                 note_ends(shared, peer, &stream);
                 let greeting = async {
@@ -65,6 +70,9 @@ pub(crate) async fn open(
         match greeted {
             Ok(link) => {
                 peer.set_address(address);
+                if is_first && let Some(socket) = socket {
+                    peer.dialer.prove(socket);
+                }
                 if is_first {
                     peer.process.has_answered(shared, link.incarnation);
                 }
@@ -82,9 +90,25 @@ pub(crate) async fn open(
     let (address, fault) = most_telling.ok_or(Fault::Closed)?;
     peer.set_address(address);
     if is_first {
-        peer.process.has_not_answered(shared, is_vacant).await;
+        peer.process.has_not_answered(shared, vacancy.is_vacant()).await;
     }
     Err(fault)
+}
+
+/// Once the peer's own socket has refused, a silent address delays that news only for a moment.
+async fn next_attempt(
+    shared: &TransportState,
+    peer: &Peer,
+    attempts: &mut Attempts,
+    has_refused: bool,
+) -> Option<Dialed> {
+    if has_refused {
+        match timeout(shared.limits.first_backoff, attempts.next()).await {
+            Ok(next) => return next,
+            Err(_) => peer.process.has_not_answered(shared, true).await,
+        }
+    }
+    attempts.next().await
 }
 
 fn is_from_the_peer(fault: &Fault) -> bool {

@@ -1,13 +1,15 @@
 //! Finds out that a peer's process is gone, as its machine tells at once.
 //!
-//! A process is gone if nothing listens at any of its addresses, or if another process answers there. Silence
-//! is no such sign, and nor is a refused handshake or certificate: a process has answered then.
+//! A process is gone if nothing listens where it has last answered or at its other addresses, or if another process
+//! answers there. Silence is no such sign, and nor is a refused handshake or certificate: a process has answered then.
 
+use std::io::ErrorKind;
 use std::sync::Mutex;
 
 use quorate_spec::NodeId;
 use tokio::time::timeout;
 
+use super::dialer::Dialed;
 use super::greeting::Purpose;
 use super::identity::Incarnation;
 use super::shared::TransportState;
@@ -29,6 +31,37 @@ enum Seen {
     Unknown,
 }
 
+/// What the attempts for one connection say about whether anything listens for the peer.
+#[derive(Default)]
+pub(crate) struct Vacancy {
+    has_connected: bool,
+    has_proven_socket_refused: bool,
+    /// An address that is silent, or out of this machine's reach, says nothing.
+    has_other_failure: bool,
+}
+
+impl Vacancy {
+    pub(crate) fn note(&mut self, dialed: &Dialed) {
+        match &dialed.outcome {
+            Ok(_) => self.has_connected = true,
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+                self.has_proven_socket_refused |= dialed.is_proven;
+            }
+            Err(_) => self.has_other_failure = true,
+        }
+    }
+
+    /// Whether the socket at which the peer has last answered refuses, and no other one has accepted so far.
+    pub(crate) fn is_proven(&self) -> bool {
+        self.has_proven_socket_refused && !self.has_connected
+    }
+
+    /// The verdict after the last attempt.
+    pub(crate) fn is_vacant(&self) -> bool {
+        self.is_proven() || !(self.has_connected || self.has_other_failure)
+    }
+}
+
 impl PeerProcess {
     pub(crate) fn new(peer: NodeId) -> PeerProcess {
         PeerProcess { peer, seen: Mutex::new(Seen::Nothing) }
@@ -46,7 +79,7 @@ impl PeerProcess {
         }
     }
 
-    /// An attempt has failed. `is_vacant` says whether the system has refused it at each address.
+    /// An attempt has failed. `is_vacant` is the verdict of its [`Vacancy`].
     pub(crate) async fn has_not_answered(&self, shared: &TransportState, is_vacant: bool) {
         let before = *lock(&self.seen);
         if before == Seen::Nothing {
@@ -77,5 +110,43 @@ impl PeerProcess {
     fn report(&self, shared: &TransportState) {
         // A transport may run without a node.
         let _ = shared.lost_peers.send(self.peer);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_proven_socket_outweighs_an_address_that_says_nothing() -> std::io::Result<()>
+    {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let refused = Some(ErrorKind::ConnectionRefused);
+        let unusable = Some(ErrorKind::AddrNotAvailable);
+        let silent = Some(ErrorKind::TimedOut);
+
+        // The proven socket comes first, and `None` is a connection.
+        for (errors, is_vacant) in [
+            ([refused, refused], true),
+            ([refused, unusable], true),
+            ([refused, silent], true),
+            ([refused, None], false),
+            ([unusable, refused], false),
+            ([silent, refused], false),
+            ([None, refused], false),
+        ] {
+            let mut vacancy = Vacancy::default();
+            for (error, is_proven) in errors.into_iter().zip([true, false]) {
+                let outcome = match error {
+                    Some(kind) => Err(kind.into()),
+                    None => Ok(TcpStream::connect(listener.local_addr()?).await?),
+                };
+                vacancy.note(&Dialed { address: String::new(), is_proven, outcome });
+            }
+            assert_eq!(vacancy.is_vacant(), is_vacant, "{errors:?}");
+        }
+        Ok(())
     }
 }

@@ -262,7 +262,7 @@ impl TcpTransport {
         outages.chain(self.shared.failures.troubles()).collect()
     }
 
-    /// The peers whose process is gone: their connections have ended, and nothing listens at their addresses.
+    /// The peers whose process is gone: their connections have ended, and nothing listens where they have answered.
     /// A firewall that refuses connections looks the same.
     #[must_use]
     pub fn gone_peers(&self) -> BTreeSet<NodeId> {

@@ -31,6 +31,7 @@ mod members;
 mod memory;
 mod messages;
 mod mistakes;
+mod names;
 mod operating;
 mod operations;
 mod other_users;
