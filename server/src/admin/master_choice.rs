@@ -81,7 +81,7 @@ impl MasterChoice {
 /// The nodes whose process more than half of the voters find gone. `findings` has an item for each voter, which is
 /// `None` if that voter does not answer.
 ///
-/// One voter's finding may come from a firewall. A master that a majority cannot reach could not serve anyway.
+/// One voter's finding may come from a firewall. A node that finds a process gone has also found its port for clients vacant.
 pub(super) fn gone_for_a_majority(findings: &[Option<&[u64]>]) -> BTreeSet<u64> {
     let answers = || findings.iter().flatten();
     let has_majority =

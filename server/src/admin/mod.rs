@@ -2,6 +2,7 @@
 
 mod barrier;
 mod change;
+mod client_port;
 mod clock;
 mod data;
 mod discovery;

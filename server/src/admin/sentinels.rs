@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::info;
 
+use super::client_port::ClientPort;
 use super::master_choice::{ChoiceEvent, Fitness, MasterChoice, Naming, gone_for_a_majority};
 use super::nodes::{AdminRequest, MOST_SEEKERS};
 use super::{Admin, PATIENCE, Refused};
@@ -24,6 +25,9 @@ use crate::serve::sentinel_view::{ClientAddress, SentinelNode, SentinelView};
 /// The time between two questions to a peer.
 const ROUND: Duration = Duration::from_millis(200);
 
+/// The rounds after which an unanswered question is asked again. Its answer may have been lost with a connection.
+const RETRY_ROUNDS: u32 = 2;
+
 /// The time between two questions while the master's process is gone.
 const HURRY: Duration = Duration::from_millis(10);
 
@@ -32,6 +36,8 @@ const HURRY: Duration = Duration::from_millis(10);
 pub(crate) struct SharedFindings {
     naming: watch::Sender<Option<Naming>>,
     serving: watch::Sender<Vec<u64>>,
+    /// The nodes whose port for clients is vacant.
+    vacant: watch::Sender<Vec<u64>>,
 }
 
 /// What a node's Sentinel says of itself.
@@ -50,7 +56,7 @@ pub(super) struct SentinelReport {
     seekers: Vec<IpAddr>,
     /// The last entry that it has applied.
     applied: u64,
-    /// The nodes whose process it finds gone.
+    /// The nodes whose process it finds gone, both at their port for nodes and at their port for clients.
     gone: Vec<u64>,
     /// The nodes that have served in its last round.
     serving: Vec<u64>,
@@ -63,12 +69,15 @@ struct WatchedSentinel {
     declines: bool,
     /// Whether the last question could not be sent.
     is_unreachable: bool,
+    /// What the last look has found since the node last answered.
+    port: ClientPort,
     /// Whether a majority of the voters finds its process gone.
     is_gone: bool,
     /// The rounds since it last served, and since it last answered. A pause of this process adds none.
     idle_rounds: u32,
     silent_rounds: u32,
-    is_asked: bool,
+    /// The rounds for which the last question may still go without an answer.
+    awaited_rounds: u32,
     last_seeker: Option<IpAddr>,
 }
 
@@ -76,7 +85,7 @@ struct WatchedSentinel {
 struct SentinelSurvey {
     choice: MasterChoice,
     nodes: BTreeMap<NodeId, WatchedSentinel>,
-    questions: JoinSet<(NodeId, Result<SentinelReport, Refused>)>,
+    questions: JoinSet<(NodeId, Result<SentinelReport, Refused>, Option<ClientPort>)>,
     /// The rounds in an election timeout, and at least those in a second.
     patience: u32,
 }
@@ -103,6 +112,7 @@ impl Admin {
             }
 
             survey.collect(&self, end).await;
+            self.findings.vacant.send_replace(survey.vacant());
             survey.find_gone(&Vec::from_iter(voters.iter().copied()));
             survey.choose(&self).await;
 
@@ -156,6 +166,10 @@ impl Admin {
         let last_known = seekers.iter().rposition(|(it, _)| Some(*it) == last_seeker);
         let known = last_known.map_or(0, |at| at + 1);
 
+        let mut gone = self.findings.vacant.borrow().clone();
+        let without_link = self.network.gone_peers();
+        gone.retain(|id| without_link.contains(&NodeId(*id)));
+
         SentinelReport {
             clients: self.clients.clone(),
             sentinel: sentinel.port.as_ref().map_or(&self.clients, |port| &port.address).clone(),
@@ -165,14 +179,14 @@ impl Admin {
             naming: *self.findings.naming.borrow(),
             seekers: seekers.range(known..).take(MOST_SEEKERS).map(|(it, _)| *it).collect(),
             applied: self.node.vitals().now().applied.0,
-            gone: self.network.gone_peers().into_iter().map(|id| id.0).collect(),
+            gone,
             serving: self.findings.serving.borrow().clone(),
         }
     }
 }
 
 impl SentinelSurvey {
-    /// Asks each node that owes no answer. A removed master stays in it, so that it has time to answer its last requests.
+    /// Asks each node that owes no recent answer. A removed master stays in it, so that it has time to answer its last requests.
     fn ask(&mut self, admin: &Arc<Admin>, mut ids: Vec<NodeId>) {
         let master = self.choice.naming().map(|it| NodeId(it.node));
         let removed = master.filter(|id| !ids.contains(id));
@@ -181,17 +195,33 @@ impl SentinelSurvey {
 
         for id in ids {
             let node = self.nodes.entry(id).or_default();
-            node.is_unreachable |= Some(id) == removed;
-            if node.is_asked || Some(id) == removed {
+            if Some(id) == removed {
+                (node.is_unreachable, node.port) = (true, ClientPort::Unknown);
+            }
+            if node.awaited_rounds > 0 || Some(id) == removed {
                 continue;
             }
 
-            node.is_asked = true;
+            node.awaited_rounds = RETRY_ROUNDS;
             let admin = Arc::clone(admin);
             let request = AdminRequest::Sentinel(node.last_seeker);
+            // After that time, the node has failed whatever its port shows.
+            let is_in_doubt = node.idle_rounds <= 2 * self.patience;
+            let clients = node.report.as_ref().filter(|_| is_in_doubt).map(|it| it.clients.clone());
+            // An election timeout has at least ten round trips.
+            let two_round_trips = ROUND * self.patience / 5;
+
             self.questions.spawn(async move {
                 let answer = timeout(PATIENCE, admin.ask(id, &request)).await;
-                (id, answer.unwrap_or_else(|late| Err(Refused::unavailable(late))))
+                let answer = answer.unwrap_or_else(|late| Err(Refused::unavailable(late)));
+                let port = match (&answer, clients) {
+                    (Ok(_), _) => Some(ClientPort::Unknown),
+                    (Err(_), Some(address)) => {
+                        Some(ClientPort::look(&address, two_round_trips).await)
+                    }
+                    (Err(_), None) => None,
+                };
+                (id, answer, port)
             });
         }
     }
@@ -201,6 +231,7 @@ impl SentinelSurvey {
         for node in self.nodes.values_mut() {
             node.idle_rounds = node.idle_rounds.saturating_add(1);
             node.silent_rounds = node.silent_rounds.saturating_add(1);
+            node.awaited_rounds = node.awaited_rounds.saturating_sub(1);
         }
     }
 
@@ -228,13 +259,16 @@ impl SentinelSurvey {
 
     /// Takes the answers that come before `end`.
     async fn collect(&mut self, admin: &Admin, end: Instant) {
-        while let Ok(Some(Ok((id, answer)))) = timeout_at(end, self.questions.join_next()).await {
+        while let Ok(Some(Ok((id, answer, port)))) =
+            timeout_at(end, self.questions.join_next()).await
+        {
             if let Ok(report) = &answer {
                 self.choice = self.choice.step(ChoiceEvent::Heard(report.naming));
                 let seekers = &admin.proposals.sentinel.seekers;
                 report.seekers.iter().for_each(|it| _ = seekers.add(*it, AskedAt::DataPort));
             }
             if let Some(node) = self.nodes.get_mut(&id) {
+                node.port = port.unwrap_or(node.port);
                 node.note(answer);
             }
         }
@@ -263,6 +297,11 @@ impl SentinelSurvey {
     fn serving(&self) -> Vec<u64> {
         let has_served = |node: &WatchedSentinel| node.report.is_some() && node.idle_rounds <= 1;
         self.nodes.iter().filter(|(_, node)| has_served(node)).map(|(id, _)| id.0).collect()
+    }
+
+    fn vacant(&self) -> Vec<u64> {
+        let vacant = self.nodes.iter().filter(|(_, node)| node.port == ClientPort::Vacant);
+        vacant.map(|(id, _)| id.0).collect()
     }
 
     /// Whether a node that answers has just found that this master serves.
@@ -315,7 +354,7 @@ impl SentinelSurvey {
 
 impl WatchedSentinel {
     fn note(&mut self, answer: Result<SentinelReport, Refused>) {
-        self.is_asked = false;
+        self.awaited_rounds = 0;
         self.is_unreachable = matches!(answer, Err(Refused(StatusCode::MISDIRECTED_REQUEST, _)));
 
         match answer {
@@ -338,8 +377,9 @@ impl WatchedSentinel {
     }
 
     fn fitness(&self, patience: u32) -> Fitness {
-        // A node with a connection may only be busy.
-        let patience = if self.is_unreachable { patience } else { 2 * patience };
+        // A node with a connection may only be busy, and one with an open port may only have lost its links.
+        let shows_life = !self.is_unreachable || self.port == ClientPort::Held;
+        let patience = if shows_life { 2 * patience } else { patience };
         match self.report {
             _ if self.declines => Fitness::Declines,
             _ if self.is_gone || self.idle_rounds > patience => Fitness::Failed,
@@ -363,5 +403,23 @@ mod tests {
         };
         assert_eq!(unreachable(true).fitness(5), Fitness::Failed);
         assert_eq!(unreachable(false).fitness(5), Fitness::Serves);
+    }
+
+    #[test]
+    fn an_open_port_gives_a_node_without_a_connection_twice_the_time() {
+        let fitness = |port, idle_rounds| {
+            let report = Some(SentinelReport::default());
+            WatchedSentinel {
+                report,
+                is_unreachable: true,
+                port,
+                idle_rounds,
+                ..Default::default()
+            }
+            .fitness(5)
+        };
+        assert_eq!(fitness(ClientPort::Vacant, 6), Fitness::Failed);
+        assert_eq!(fitness(ClientPort::Held, 10), Fitness::Serves);
+        assert_eq!(fitness(ClientPort::Held, 11), Fitness::Failed);
     }
 }

@@ -8,7 +8,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::cluster::{Process, eventually};
 use crate::sentinel_port::{Sentinels, others};
@@ -164,6 +164,27 @@ fn clients_in_python_and_node_double_no_write_at_a_planned_change() {
 fn clients_in_node_lose_no_update_under_watch_at_a_planned_change() {
     let node = "node watcher.test.cjs";
     survive(&[("ioredis", node), ("node-redis", node)], Sentinels::start("word"), 4, &[]);
+}
+
+#[test]
+#[ignore = "a stage of .ci/long"]
+fn node_redis_counts_exactly_through_restarts_of_a_proxy_between_the_nodes() {
+    let nodes = Sentinels::start("word");
+    let writer = LibraryWriter::start("node-redis", "node writer.test.cjs", &nodes, 5);
+    writer.recover("start", false);
+    let master = nodes.master(&[1, 2, 3]);
+
+    for restart in 0..20 {
+        let leader = if restart % 2 == 0 { master } else { others(master)[0] };
+        nodes.cluster.operate(1, &["transfer", &leader.to_string()]);
+        // A node pauses ever longer between its attempts while its links keep breaking within a second.
+        std::thread::sleep(Duration::from_secs(2));
+
+        nodes.restart_proxy(master);
+        writer.recover("restart of a proxy", false);
+        nodes.wait_until_whole();
+        assert_eq!(nodes.master(&[1, 2, 3]), master);
+    }
 }
 
 /// They read from no replica, which needs `--sentinel`.

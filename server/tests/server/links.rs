@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
@@ -15,6 +15,9 @@ const SENDER: std::ops::Range<usize> = 14..22;
 
 /// The most bytes of a packet on a path whose MTU is too small.
 const SMALL: usize = 1_400;
+
+/// A relayed connection, by caller and called node.
+type OpenConnection = ([u64; 2], Weak<TcpStream>);
 
 #[derive(Clone, Default)]
 pub(crate) struct Links {
@@ -28,6 +31,7 @@ pub(crate) struct Links {
     refusing: Arc<Mutex<(u64, Vec<u64>)>>,
     /// The address at which each node is called.
     addresses: Arc<Mutex<BTreeMap<u64, String>>>,
+    open: Arc<Mutex<Vec<OpenConnection>>>,
     packets: Arc<AtomicU64>,
 }
 
@@ -54,6 +58,15 @@ impl Links {
         if let Some(address) = self.addresses.lock().unwrap().get(&id) {
             // This wakes the listener.
             let _ = TcpStream::connect(address);
+        }
+    }
+
+    /// Breaks all connections of this node at once, also the idle ones.
+    pub(crate) fn reset(&self, id: u64) {
+        for (_, socket) in self.open.lock().unwrap().extract_if(.., |(ends, _)| ends.contains(&id))
+        {
+            // The connection may have ended.
+            let _ = socket.upgrade().map(|it| it.shutdown(Shutdown::Both));
         }
     }
 
@@ -107,6 +120,8 @@ impl Links {
             return Ok(());
         }
         called.write_all(&head)?;
+        let socket = Arc::new(caller.try_clone()?);
+        self.open.lock().unwrap().push(([sender, id], Arc::downgrade(&socket)));
         let (links, back) = (self.clone(), [called.try_clone()?, caller.try_clone()?]);
         spawn(move || links.copy(back, (sender, id), (id, sender)));
         self.copy([caller, called], (sender, id), (sender, id))

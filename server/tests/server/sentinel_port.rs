@@ -3,6 +3,7 @@
 use std::net::Shutdown;
 use std::path::Path;
 use std::thread;
+use std::time::Duration;
 
 use crate::client::{Client, request};
 use crate::cluster::{Cluster, QUORATE, eventually, free_port};
@@ -97,6 +98,14 @@ impl Sentinels {
         let before = losses();
         self.links.refuse(leader, &[follower]);
         eventually("the follower is misled", || (losses() > before).then_some(()));
+    }
+
+    /// The proxy before this node is down for 0.2 s, and all the node's links break.
+    pub(crate) fn restart_proxy(&self, id: u64) {
+        self.links.refuse(id, &others(id));
+        self.links.reset(id);
+        thread::sleep(Duration::from_millis(200));
+        self.links.refuse(0, &[]);
     }
 
     pub(crate) fn place(&self, id: u64) -> String {
@@ -232,6 +241,35 @@ fn the_sentinels_agree_that_the_process_of_a_killed_master_is_gone() {
 }
 
 #[test]
+fn a_master_whose_links_break_for_a_moment_stays_and_a_killed_one_goes() {
+    let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
+    // Even on a busy machine, the links return long before the master counts as cut off.
+    (1..=3).for_each(|id| cluster.add_arguments(id, &["--election-timeout", "5s"]));
+    let ports = [1, 2, 3].map(|id| cluster.port(id));
+    let mut nodes = Sentinels::launch(cluster, ports, "");
+    let master = nodes.master(&[1, 2, 3]);
+    let [witness, _] = others(master);
+    let agreement = format!("a majority finds this node's process gone peer={master}");
+
+    for leader in [master, witness, master, witness] {
+        nodes.cluster.operate(witness, &["transfer", &leader.to_string()]);
+        nodes.restart_proxy(master);
+        eventually("the links are back", || {
+            let has_all_links =
+                |id| nodes.cluster.status(id)["unreachable"] == serde_json::json!({});
+            (1..=3).all(has_all_links).then_some(())
+        });
+        nodes.wait_until_whole();
+        assert_eq!(nodes.master(&[1, 2, 3]), master);
+    }
+    assert!((1..=3).all(|id| !nodes.cluster.log(id).contains(&agreement)));
+
+    nodes.kill_in_plain_view(master);
+    eventually("the others agree", || nodes.cluster.log(witness).find(&agreement));
+    nodes.master(&others(master));
+}
+
+#[test]
 fn a_master_counts_as_down_only_if_no_node_reaches_it() {
     let nodes = Sentinels::start("");
     let master = nodes.master(&[1, 2, 3]);
@@ -346,7 +384,7 @@ fn the_sentinel_of_an_old_copy_is_not_usable() {
         (status["3"]["node"]["old_copies"] == serde_json::json!([3])).then_some(())
     });
     for _ in 0..10 {
-        thread::sleep(std::time::Duration::from_millis(100));
+        thread::sleep(Duration::from_millis(100));
         eventually("two Sentinels count", || {
             all.ask(1, "SENTINEL CKQUORUM shop").filter(|it| it.contains("OK 2 usable"))
         });
