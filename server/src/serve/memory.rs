@@ -1,8 +1,6 @@
 //! How much memory the process may use, and how much of it is for data and for clients.
 
-use std::fs::read_to_string;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::Command;
 
 use rustix::process::{Resource, getrlimit};
@@ -25,13 +23,7 @@ pub(crate) fn for_clients(allowed: u64) -> usize {
 
 /// The least of the machine's memory, the limits of the process, and those of its control groups.
 pub(crate) fn allowed() -> u64 {
-    let limits = [Resource::As, Resource::Data].map(|resource| getrlimit(resource).current);
-    let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let group = of_groups(&groups, Path::new("/sys/fs/cgroup"));
-    let machine = figure("/proc/meminfo", "MemTotal:");
-
-    let known = limits.into_iter().chain([machine, group]).flatten();
-    known.min().unwrap_or(u64::MAX)
+    quorate_memory::allowed_memory().unwrap_or(u64::MAX)
 }
 
 /// Under `ulimit -v`, starts the program again with few arenas. glibc reserves 64 MiB of addresses for the
@@ -49,33 +41,7 @@ pub(crate) fn share_arenas() {
 
 /// The memory that the process uses, or 0 if the system does not tell.
 pub(super) fn resident() -> u64 {
-    figure("/proc/self/status", "VmRSS:").unwrap_or(0)
-}
-
-/// The bytes that a line of this file states in kilobytes.
-fn figure(file: &str, name: &str) -> Option<u64> {
-    let text = read_to_string(file).ok()?;
-    let kilobytes = text.lines().find_map(|line| line.strip_prefix(name))?;
-    Some(kilobytes.split_whitespace().next()?.parse::<u64>().ok()? << 10)
-}
-
-/// The lowest limit of these control groups and their parents, in version 1 or 2.
-fn of_groups(groups: &str, root: &Path) -> Option<u64> {
-    groups.lines().filter_map(|line| of_group(line, root)).min()
-}
-
-/// The same for one line of `/proc/self/cgroup`, which is `NUMBER:CONTROLLER:/GROUP`.
-fn of_group(line: &str, root: &Path) -> Option<u64> {
-    let (_, rest) = line.split_once(':')?;
-    let (controller, group) = rest.split_once(":/")?;
-    let file = match controller {
-        "" => "memory.max",
-        "memory" => "memory.limit_in_bytes",
-        _ => return None,
-    };
-
-    let limit = |group| read_to_string(root.join(controller).join(group).join(file)).ok();
-    Path::new(group).ancestors().filter_map(|group| limit(group)?.trim().parse().ok()).min()
+    quorate_memory::resident_memory().unwrap_or(0)
 }
 
 /// Reads a size such as `512MiB`, `1.5GB`, `512Mi` or `1000000`. The units of Redis's `maxmemory` mean what they
@@ -123,17 +89,6 @@ fn multiply(number: &str, factor: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_limit_of_a_parent_group_counts() -> std::io::Result<()> {
-        let root = tempfile::tempdir()?;
-        std::fs::create_dir_all(root.path().join("a/b"))?;
-        std::fs::write(root.path().join("a/b/memory.max"), "max\n")?;
-        assert_eq!(of_groups("0::/a/b\n", root.path()), None);
-        std::fs::write(root.path().join("a/memory.max"), "7000\n")?;
-        assert_eq!(of_groups("3:cpu:/x\n0::/a/b\n", root.path()), Some(7_000));
-        Ok(())
-    }
 
     #[test]
     fn sizes_have_units() {

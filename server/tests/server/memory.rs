@@ -4,13 +4,37 @@ use std::io::Write;
 use std::process::Command;
 
 use crate::client::{Client, request};
-use crate::cluster::{Cluster, QUORATE, eventually, text};
+use crate::cluster::{Cluster, QUORATE, eventually, skipped, text};
 
 /// A cluster whose nodes may each use so many MiB.
 fn capped(name: &str, ids: &[u64], mebibytes: u64) -> Cluster {
     let mut cluster = Cluster::plan_founding(name, ids);
     ids.iter().for_each(|id| cluster.set_shell(*id, &format!("ulimit -d {}", mebibytes << 10)));
     cluster
+}
+
+/// systemd's `MemoryHigh` and `MemoryMax` write these files.
+#[test]
+fn the_default_for_data_follows_the_lowest_limit_of_a_control_group() {
+    let tried = Command::new("unshare").args(["--mount", "true"]).output();
+    if !tried.is_ok_and(|it| it.status.success()) {
+        return skipped("this test needs the right to create namespaces");
+    }
+
+    for (high, max, for_data) in
+        [("2147483648", "max", 512), ("max", "1610612736", 256), ("2147483648", "1610612736", 256)]
+    {
+        let mut cluster = Cluster::plan_founding("group", &[1]);
+        let mock = cluster.folder.path().join("cgroup");
+        std::fs::create_dir(&mock).unwrap();
+        std::fs::write(mock.join("memory.high"), high).unwrap();
+        std::fs::write(mock.join("memory.max"), max).unwrap();
+
+        let mount = format!(r#"mount --bind {} /sys/fs/cgroup && exec "$@""#, text(&mock));
+        cluster.set_shell(1, &format!(r#"set -- unshare --mount sh -c '{mount}' sh "$@""#));
+        cluster.start_all();
+        assert_eq!(cluster.metric(1, "quorate_max_memory_bytes"), Some(f64::from(for_data << 20)));
+    }
 }
 
 #[test]

@@ -1,14 +1,9 @@
 //! Watches the memory of the process, so that a search ends with a report before the system ends it.
 
-// A dependency on the larger checker would multiply this crate's build time, so both compile this file.
-#[allow(unreachable_pub)]
-#[path = "../../../checker/src/search/usable_memory.rs"]
-mod system;
-
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-pub use system::{parse_size, usable_memory};
+pub use quorate_memory::{parse_size, usable_memory};
 
 /// A search allocates only a few megabytes within this time.
 const BETWEEN_READINGS: Duration = Duration::from_millis(5);
@@ -33,7 +28,7 @@ impl MemoryGauge {
     pub(super) fn exceeds(&self, limit: u64) -> bool {
         let now = Instant::now();
         if now >= self.next_reading.get() {
-            self.bytes.set(system::resident_memory().unwrap_or(0));
+            self.bytes.set(quorate_memory::resident_memory().unwrap_or(0));
             self.next_reading.set(now + BETWEEN_READINGS);
         }
         self.bytes.get() > limit

@@ -6,8 +6,7 @@ use std::time::Instant;
 use quorate_testbed::server::narrate::{counted, grouped};
 
 use crate::search::breadth_first::SearchResult;
-use crate::search::usable_memory::bytes;
-pub use crate::search::usable_memory::resident_memory;
+pub use quorate_memory::{peak_memory, resident_memory};
 
 /// How far a search or a simulation has got. It prints as one line.
 #[derive(Clone, Copy, Debug)]
@@ -75,10 +74,4 @@ impl fmt::Display for SearchProgress {
         ];
         f.write_str(&parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
     }
-}
-
-/// The most that the process has had in memory.
-#[must_use]
-pub fn peak_memory() -> Option<u64> {
-    bytes("/proc/self/status", "VmHWM:")
 }
