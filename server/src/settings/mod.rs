@@ -75,7 +75,7 @@ fn complete(
     };
     let is_node = command.get_name() == "serve";
     let has_password = is_set("password") || is_set("password-file");
-    variables::refuse_misspellings(&definition, is_node && !has_password)?;
+    variables::refuse_misspellings(&definition, command, is_node && !has_password)?;
     if is_node && !is_set("clients") {
         refuse_port(&saved)?;
     }

@@ -2,9 +2,11 @@
 
 use clap::Command;
 
-use super::{FlagSetting, all_flags, meant};
+use super::{FlagSetting, all_flags, flags, meant};
 
 const PREFIX: &str = "QUORATE_";
+/// What Redis and its images call the password.
+const PASSWORD_SYNONYMS: [&str; 3] = ["PASS", "REQUIREPASS", "REDIS_PASSWORD"];
 
 /// An empty variable counts as unset.
 pub(super) fn variable(flag: &str) -> Option<FlagSetting> {
@@ -28,16 +30,23 @@ pub(crate) fn unknown_variables(definition: &Command) -> Vec<String> {
     unknown.map(|(name, _)| name).collect()
 }
 
-/// A default would take the place of a misspelt setting: another directory, another cluster, or no password.
-/// Any other unknown variable may belong to the operator's own scripts.
+/// A default would take the place of a misspelt setting of this command: another directory, another cluster, or no
+/// password. Any other unknown variable may belong to the operator's own scripts.
 pub(super) fn refuse_misspellings(
     definition: &Command,
+    command: &Command,
     lacks_password: bool,
 ) -> Result<(), String> {
-    let known = settings(definition);
+    let mut used: Vec<&str> = flags(command).map(|(name, _)| name).chain(["config"]).collect();
+    if used.contains(&"password-file") {
+        used.push("password");
+    }
+
     for name in unknown_variables(definition) {
-        let password = (lacks_password && name.contains("PASS")).then_some("password");
-        if let Some(flag) = meant(&name[PREFIX.len()..], &known).or(password) {
+        let setting = &name[PREFIX.len()..];
+        let password =
+            (lacks_password && PASSWORD_SYNONYMS.contains(&setting)).then_some("password");
+        if let Some(flag) = meant(setting, &used).or(password) {
             let right = name_of(flag);
             return Err(format!("{name} sets nothing. Rename it to {right}, or unset it"));
         }

@@ -14,6 +14,9 @@ fn a_misspelt_variable_stops_the_command_and_names_the_right_one() {
         ("serve", "QUORATE_DAAT", "QUORATE_DATA"),
         ("serve", "QUORATE_max_memory", "QUORATE_MAX_MEMORY"),
         ("serve", "QUORATE_MAXMEMORY", "QUORATE_MAX_MEMORY"),
+        ("serve", "QUORATE_SENTINELS", "QUORATE_SENTINEL"),
+        ("backup file --admin 127.0.0.1:0", "QUORATE_PASWORD", "QUORATE_PASSWORD"),
+        ("members remove 1 --admin 127.0.0.1:0", "QUORATE_CONFG", "QUORATE_CONFIG"),
         ("status --admin 127.0.0.1:0", "QUORATE_CLUSTR", "QUORATE_CLUSTER"),
     ] {
         let mut quorate = Command::new(QUORATE);
@@ -25,6 +28,22 @@ fn a_misspelt_variable_stops_the_command_and_names_the_right_one() {
         assert!(error.contains(&format!("{wrong} sets nothing. Rename it to {right},")), "{error}");
         assert!(!error.contains("s3cret"), "{error}");
     }
+}
+
+#[test]
+fn a_variable_that_is_near_no_setting_of_this_command_does_not_stop_it() {
+    let mut cluster = Cluster::plan_founding("team", &[1]);
+    cluster.set_shell(1, "export QUORATE_BACKUP_PASSPHRASE=s3cret QUORATE_TIMEOUTS=5");
+    cluster.start_all();
+    assert!(!cluster.log(1).contains("QUORATE_PASSWORD") && !cluster.log(1).contains("s3cret"));
+
+    let file = cluster.folder.path().join("backup");
+    let mut backup = cluster.command(1, &["backup", text(&file)]);
+    backup.envs(
+        ["SENTINELS", "BACKUP_PASSPHRASE", "MEMBER"].map(|it| (format!("QUORATE_{it}"), "a")),
+    );
+    let output = backup.output().unwrap();
+    assert!(output.status.success() && file.exists(), "{output:?}");
 }
 
 #[test]
