@@ -20,6 +20,7 @@ use super::report::{
     Leader, MemberReport, MembersRequest, Membership, NodeReport, TransferRequest,
 };
 use super::{Admin, PATIENCE, Refused};
+use crate::serve::census::CensusQuestion;
 use crate::serve::proposals::OLD_COPY;
 use crate::serve::seekers::AskedAt;
 
@@ -34,6 +35,8 @@ pub(super) enum AdminRequest {
     SeekersByPort(Vec<(IpAddr, AskedAt)>),
     /// Asks for the report of the node's Sentinel, with the addresses of its clients after this one.
     Sentinel(Option<IpAddr>),
+    /// Asks for the node's subscriptions. `serve/census.rs` sends this.
+    Census(CensusQuestion),
 }
 
 /// What the other node answers, as JSON. An error has an HTTP status and a text.
@@ -125,7 +128,7 @@ impl Admin {
 
         let status = self.node.status().await.map_err(Refused::unavailable)?;
         let is_member = status.configuration.is_member(from);
-        if matches!(errand, AdminRequest::SeekersByPort(_)) {
+        if matches!(errand, AdminRequest::SeekersByPort(_) | AdminRequest::Census(_)) {
             return if is_member { Ok(()) } else { Err(Refused::unavailable("no member")) };
         }
 
@@ -149,6 +152,9 @@ impl Admin {
             AdminRequest::Transfer(transfer) => json(self.transfer(transfer).await),
             AdminRequest::Clock => json(Ok(self.clock_report())),
             AdminRequest::Sentinel(last_seeker) => json(Ok(self.sentinel_report(*last_seeker))),
+            AdminRequest::Census(question) => {
+                json(Ok(question.answer(self.proposals.store.subscribers())))
+            }
             AdminRequest::SeekersByPort(addresses) => {
                 addresses.iter().for_each(|(it, at)| _ = seekers.add(*it, *at));
                 json(Ok(()))

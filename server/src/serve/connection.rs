@@ -19,6 +19,7 @@ use smallvec::SmallVec;
 
 use super::access::ClientAccess;
 use super::budget::{ClientAccount, Holding};
+use super::census::Census;
 use super::clients::NewClient;
 use super::closings::CloseReason;
 use super::passwords::Login;
@@ -29,6 +30,7 @@ use super::sentinel_port::SentinelPort;
 use super::socket::{ClientSocket, NO_MEMORY, PIPELINE_PAUSE, TOO_MUCH};
 use super::subscriptions::Subscriptions;
 use super::transaction::{Transaction, WatchList};
+use crate::commands::ErrorReply;
 use crate::commands::table::CommandSpec;
 use crate::resp::RespReplies;
 use crate::resp::request::Malformed;
@@ -78,6 +80,8 @@ pub(super) struct Connection {
     pub(super) is_sent_away: bool,
     /// The node has caught up with the cluster since the requests at hand arrived, and since their last write.
     pub(super) has_caught_up: bool,
+    /// What the other nodes have said for the `PUBSUB` among the requests at hand.
+    pub(super) census: Option<Box<Result<Census, ErrorReply>>>,
     /// The commands whose time is not counted yet.
     untimed: SmallVec<&'static CommandSpec, 4>,
 }
@@ -145,6 +149,7 @@ impl Connection {
             is_overdue: false,
             is_sent_away: false,
             has_caught_up: false,
+            census: None,
             untimed: SmallVec::new(),
         }
     }
@@ -287,6 +292,7 @@ impl Connection {
         }
         requests.clear();
         self.has_caught_up = false;
+        self.census = None;
         self.is_overdue = std::mem::take(&mut self.has_given_up);
 
         match socket.take_requests(requests) {

@@ -30,7 +30,6 @@ impl Connection {
                 catalogue::describe(name, arguments.get(1..).unwrap_or_default(), &mut self.replies)
             }
             _ if name.starts_with("SENTINEL") => self.answer_sentinel(arguments),
-            _ if name.starts_with("PUBSUB") => self.describe_subscribers(name, &arguments[1..]),
             _ if self.tell(name, arguments) => Ok(()),
             _ => self.change(name, arguments).map(|()| self.replies.ok()),
         };

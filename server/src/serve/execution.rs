@@ -81,6 +81,9 @@ impl Connection {
                 (None, name) if name.starts_with("SENTINEL") => {
                     Box::pin(self.consult_sentinel(&words[1..])).await;
                 }
+                (None, name) if name.starts_with("PUBSUB") => {
+                    Box::pin(self.count_subscribers(name, &words[2..], rest)).await;
+                }
                 (None, "WATCH") => Box::pin(self.watch(&words[1..])).await,
                 _ => self.answer_alone(command, &words[1..]),
             }

@@ -6,6 +6,7 @@ mod batching;
 pub(crate) mod budget;
 mod caller;
 mod catalogue;
+pub(crate) mod census;
 pub(crate) mod certificate;
 pub(crate) mod clients;
 mod closings;
@@ -119,6 +120,7 @@ pub(crate) fn start(
         authority,
         script_time: Default::default(),
         message_turns: Default::default(),
+        census_turns: Default::default(),
     });
 
     tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::budget::ClientBudget;
 use super::caller::NO_LEADER;
 pub(crate) use super::caller::{Caller, Unanswered};
+use super::census::CensusTurns;
 use super::certificate::AuthorityExpiry;
 use super::counters::ClientCounters;
 use super::group_queue::GroupQueue;
@@ -49,6 +50,7 @@ pub(crate) struct Proposals {
     pub(super) authority: AuthorityExpiry,
     pub(super) script_time: ScriptTime,
     pub(super) message_turns: MessageTurns,
+    pub(super) census_turns: CensusTurns,
 }
 
 /// How long a command may take while the cluster does commit.

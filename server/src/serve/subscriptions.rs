@@ -9,13 +9,11 @@ use tokio::sync::Semaphore;
 use super::caller::Unanswered;
 use super::closings::CloseReason;
 use super::connection::{BATCH_REPLY_BYTES, Connection};
-use super::proposals::aside;
 use super::socket::{ClientSocket, NO_MEMORY};
 use crate::commands::ErrorReply;
-use crate::resp::{REPLY_TOO_LONG, RespReplies, RespVersion};
+use crate::resp::RespVersion;
 use crate::store::inbox::{Inbox, InboxState, PIECE_BYTES};
 use crate::store::operation::StoreOperation;
-use crate::store::pattern;
 use crate::store::subscribers::{MOST_PATTERNS, Subscribers, Topic, TopicKind};
 
 /// The most bytes of a connection's subscriptions. Each counts as its name and [`OVERHEAD`].
@@ -250,47 +248,5 @@ impl Connection {
         self.replies.push(3);
         self.replies.values(&[Some(reply.as_bytes()), topic]);
         self.replies.integer(self.subscriptions.len() as i64);
-    }
-
-    /// `PUBSUB`, which describes the subscribers of this node. `arguments` follow the subcommand.
-    pub(super) fn describe_subscribers(
-        &mut self,
-        name: &str,
-        arguments: &[&[u8]],
-    ) -> Result<(), ErrorReply> {
-        let all = &self.subscriptions.all;
-        let mut reply = RespReplies::new(self.replies.protocol);
-
-        match (name, arguments) {
-            ("PUBSUB|NUMPAT", _) => reply.integer(all.counts()[1] as i64),
-            ("PUBSUB|NUMSUB", channels) => {
-                reply.array(2 * channels.len());
-                for channel in channels {
-                    reply.bulk(channel);
-                    reply.integer(all.of_channel(channel) as i64);
-                }
-            }
-            (_, [] | [_]) => {
-                let channels = all.channels();
-                let pattern = arguments.first().copied();
-
-                // Even one channel can take long to match.
-                let cost = if pattern.is_some() { usize::MAX } else { OVERHEAD * channels.len() };
-                let found = aside(cost, || pattern::among(pattern, channels))?;
-                if !self.has_room(found.iter().map(|it| it.len()).sum()) {
-                    return Err(REPLY_TOO_LONG.into());
-                }
-
-                reply.array(found.len());
-                found.iter().for_each(|channel| reply.bulk(channel));
-            }
-            _ => {
-                let what = "unknown subcommand or wrong number of arguments for 'CHANNELS'";
-                return Err(format!("ERR {what}. Try PUBSUB HELP."));
-            }
-        }
-
-        self.add_replies(reply.bytes);
-        Ok(())
     }
 }

@@ -4,10 +4,11 @@
 use serde_bytes::Bytes;
 
 use super::caller::Unanswered;
+use super::census::Census;
 use super::connection::Connection;
 use super::proposals::aside;
 use super::subscriptions::SUBSCRIBING;
-use crate::commands::{self, KnownRequest, ParsedCommand};
+use crate::commands::{self, ErrorReply, KnownRequest, ParsedCommand};
 use crate::resp::request::LONGEST_REQUEST;
 use crate::resp::{LONGEST_REPLY, REPLY_TOO_LONG, RespReplies, reply_length};
 use crate::script::job::{OwnedWatch, ScriptJob, unchanged};
@@ -164,8 +165,9 @@ impl Connection {
         }
 
         let elements = replies.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
+        let elsewhere = self.proposals.take_census(&transaction.requests).await;
         self.replies.array(count);
-        aside(transaction.bytes(), || self.interleave(&transaction, elements));
+        aside(transaction.bytes(), || self.interleave(&transaction, elements, &elsewhere));
     }
 
     /// Runs the part of a transaction that needs the cluster.
@@ -215,7 +217,12 @@ impl Connection {
     }
 
     /// Answers the commands that the cluster has not run, each in its place among the `stored` replies.
-    fn interleave(&mut self, transaction: &Transaction, mut stored: &[u8]) {
+    fn interleave(
+        &mut self,
+        transaction: &Transaction,
+        mut stored: &[u8],
+        elsewhere: &Result<Census, ErrorReply>,
+    ) {
         for KnownRequest { command, words, parsed, .. } in commands::known(&transaction.requests) {
             let before = self.replies.bytes.len();
             match parsed {
@@ -224,6 +231,9 @@ impl Connection {
                     (reply, stored) = stored.split_at(reply_length(stored));
                     self.replies.bytes.extend_from_slice(reply);
                     continue;
+                }
+                _ if command.name.starts_with("PUBSUB") => {
+                    self.describe_subscribers(command.name, &words[2..], elsewhere);
                 }
                 _ => self.answer_alone(command, &words[1..]),
             }

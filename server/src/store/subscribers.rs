@@ -102,6 +102,10 @@ impl Subscribers {
         lock(&self.topics).channels.keys().cloned().collect()
     }
 
+    pub(crate) fn patterns(&self) -> Vec<Topic> {
+        lock(&self.topics).patterns.keys().cloned().collect()
+    }
+
     /// The number of subscribers of a channel, not counting patterns.
     pub(crate) fn of_channel(&self, channel: &[u8]) -> usize {
         lock(&self.topics).channels.get(channel).map_or(0, Inboxes::len)

@@ -1,13 +1,18 @@
 // Uses libraries for Node.js as applications do. NODES has the URLs of three nodes.
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const { createServer } = require("node:http");
 const { test } = require("node:test");
 
 // This package exports itself only to `import`, which ignores NODE_PATH.
 const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis/dist/connect-redis.js`);
+const { createAdapter } = require("@socket.io/redis-adapter");
 const Redis = require("ioredis");
 const { RateLimiterRedis, RateLimiterRes } = require("rate-limiter-flexible");
 const { createClient, WatchError } = require("redis");
 const Redlock = require("redlock");
+const { Server } = require("socket.io");
+const { io } = require("socket.io-client");
 
 const urls = process.env.NODES.split(" ");
 // The libraries retry for ever if the server fails them.
@@ -89,4 +94,32 @@ test("connect-redis: every node has the sessions", async (context) => {
   assert.equal((await two.all()).length, 2);
   await three.clear();
   assert.equal(await one.length(), 0);
+});
+
+test("Socket.IO: each server finds all users of a room, although each uses another node", async (context) => {
+  const servers = [];
+  for (const [at, url] of urls.entries()) {
+    const [publisher, subscriber] = [new Redis(url), new Redis(url)];
+    const http = createServer().listen(0, "127.0.0.1");
+    await once(http, "listening");
+    const server = new Server(http, { adapter: createAdapter(publisher, subscriber, { requestsTimeout: 120_000 }) });
+    // The adapter's subscriptions are confirmed before this reply.
+    await subscriber.ping();
+
+    const user = io(`http://127.0.0.1:${http.address().port}`, { transports: ["websocket"] });
+    const [socket] = await once(server, "connection");
+    socket.data.name = `user-${at}`;
+    socket.join("room");
+    servers.push(server);
+    context.after(async () => {
+      user.close();
+      await server.close();
+      await Promise.all([publisher.quit(), subscriber.quit()]);
+    });
+  }
+
+  for (const server of servers) {
+    const users = await server.in("room").fetchSockets();
+    assert.deepEqual(users.map((it) => it.data.name).sort(), ["user-0", "user-1", "user-2"]);
+  }
 });

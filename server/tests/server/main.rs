@@ -58,6 +58,7 @@ mod sentinel_roles;
 mod service;
 mod settings;
 mod stopped_transactions;
+mod subscriber_counts;
 mod time;
 mod tools;
 mod valkey;
