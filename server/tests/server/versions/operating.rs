@@ -22,11 +22,11 @@ fn a_nightly_backup_goes_on_through_an_upgrade_and_the_release_restores_it() {
 
     write(&shop, 1, "SET a 2");
     replaces(&shop, 1, &file);
-    keeps(&other, &file, "nothing shows");
+    keeps(&other, &file, "is a backup of another cluster");
 
     replace(&mut shop, 1, Path::new(QUORATE));
     Client::new(shop.port(1)).check(&[("DEL c", ":1"), ("HSET h x y", ":1")]);
-    keeps(&shop, &foreign, "nothing shows");
+    keeps(&shop, &foreign, "is a backup of another cluster");
     replaces(&shop, 1, &file);
 
     other.use_operator(&released);
