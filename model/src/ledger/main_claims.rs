@@ -45,7 +45,7 @@ The default check has the scenarios that are named above. [All of them](model/ac
 
 - Each of the 25 changes of voters among up to three servers, with two terms, and two leaders that send entries.
 - Three terms with three voters, or two terms with four. Four terms meet one change of voters, but only the first leader sends entries then.
-- A lease, with two terms. The clocks stop after one election timeout, so **a server that restarts after a vote cannot vote again in that term**. Beside a change of voters, only the first leader sends entries.
+- A lease, with two terms. The clocks stop after one election timeout, so **a server that restarts after a vote cannot vote again in that term**. It meets one change of voters.
 - One further feature at a time, with two terms: handovers, snapshots, a command, lost disks, slow disks, or followers that believe their leader to be gone. At most two messages wait for one slow write.
 
 None of these scenarios has five servers or a read by Read-Index. With one message on each link, [a second symbolic search](model/actors/README.md#everything-at-once) lets three voters become five, and lets each change meet a lease. `.ci/long actor-symbolic` repeats that.

@@ -6,6 +6,7 @@ mod batching;
 pub(crate) mod budget;
 mod caller;
 mod catalogue;
+pub(crate) mod census;
 pub(crate) mod certificate;
 pub(crate) mod clients;
 mod closings;
@@ -23,7 +24,7 @@ mod info;
 pub(crate) mod memory;
 pub(crate) mod metrics;
 mod mixing;
-mod neighbours;
+pub(crate) mod neighbours;
 pub(crate) mod options;
 pub(crate) mod password_file;
 pub(crate) mod passwords;
@@ -119,6 +120,7 @@ pub(crate) fn start(
         authority,
         script_time: Default::default(),
         message_turns: Default::default(),
+        census_turns: Default::default(),
     });
 
     tasks.spawn(expiry::remove_expired(Arc::clone(&proposals)));

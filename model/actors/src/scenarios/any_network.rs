@@ -31,9 +31,6 @@ const LEASE: Scenario = Scenario { params: COARSE, tick: Duration(2), ticks: 3, 
 
 const WITHOUT_LEASE: Params = Params { lease: None, ..COARSE };
 
-/// Only the first leader sends entries.
-const QUIET: Option<Term> = Some(Term(1));
-
 pub(super) const FURTHER: &[Scenario] = &[
     Scenario {
         name: "any-network-third",
@@ -50,7 +47,6 @@ pub(super) const FURTHER: &[Scenario] = &[
         name: "any-network-lease-change",
         witnesses: &["LeaseWhileJoint", "ElectedWhileJoint", "ChangeCompleted"],
         new_voters: Some(group(&[0, 1])),
-        last_sending_term: QUIET,
         ..LEASE
     },
     Scenario {
@@ -117,7 +113,7 @@ pub(super) const FURTHER: &[Scenario] = &[
         name: "any-network-fourth",
         witnesses: &["ThirdTermLed", "ElectedWhileJoint", "ChangeCompleted"],
         max_term: Term(4),
-        last_sending_term: QUIET,
+        last_sending_term: Some(Term(1)),
         ..REMOVE
     },
 ];

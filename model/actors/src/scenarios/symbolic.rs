@@ -19,7 +19,7 @@ static FAMILIES: LazyLock<Vec<(&str, Vec<Scenario>)>> = LazyLock::new(|| {
 });
 
 /// The scenarios on any network that the program searches by default, after
-/// [`SCENARIOS`](super::SCENARIOS). The largest comes first, so that the others can run beside it.
+/// [`SCENARIOS`](super::SCENARIOS). The largest come first, so that the others can run beside them.
 pub fn symbolic_defaults() -> [Scenario; 4] {
     ["any-network-third", "any-network-lease-change", "any-network-012-to-0", "any-network-lease"]
         .map(|name| Scenario::named(name).expect("a family has this scenario"))
