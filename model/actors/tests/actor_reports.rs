@@ -166,3 +166,27 @@ fn a_search_that_ends_early_names_no_step_as_never_taken() {
     let text = one_line(&run("wipe LostVoterAsked --coverage"));
     assert!(text.contains("these counts are partial") && !text.contains("never taken"), "{text}");
 }
+
+// ---- The release, and numbers ----
+
+#[test]
+fn each_result_names_its_release() {
+    let version = env!("CARGO_PKG_VERSION");
+    assert_eq!(one_line(&run("--version")), format!("quorate-actors {version}"));
+    assert_eq!(json("wipe")["release"], version);
+
+    let file = format!("{}/named-release.json", env!("CARGO_TARGET_TMPDIR"));
+    let saving = Command::new(PROGRAM).args(["AnswersForTheLost", "--export", &file]).output();
+    assert!(saving.is_ok());
+    let saved = std::fs::read_to_string(file).expect("the run is saved");
+    assert_eq!(saved.parse::<Value>().expect("it is JSON")["release"], version);
+}
+
+#[test]
+fn a_comma_in_a_number_may_only_separate_thousands() {
+    for (steps, is_refused) in [("1,2", true), ("12,34", true), ("1,234", false), ("1_234", false)]
+    {
+        let output = run(&format!("race3 --steps {steps} --time-limit 0.001"));
+        assert_eq!(output.status.code() == Some(2), is_refused, "{steps}");
+    }
+}

@@ -83,7 +83,9 @@ fn everything_five_passes() {
 #[test]
 #[ignore = "slow: .ci/long actor-symbolic"]
 fn each_further_feature_passes_and_catches_its_bug() {
-    for (name, _) in symbolic_families().filter(|(name, all)| all[0].is_per_link && !LARGEST.contains(name)) {
+    for (name, _) in
+        symbolic_families().filter(|(name, all)| all[0].is_per_link && !LARGEST.contains(name))
+    {
         check_family(name);
     }
 

@@ -261,9 +261,18 @@ fn writable(path: &Option<PathBuf>) -> Result<(), Usage> {
     Ok(())
 }
 
+/// A report that says which release has made it.
+#[derive(Serialize)]
+struct OfRelease<Report> {
+    release: &'static str,
+    #[serde(flatten)]
+    report: Report,
+}
+
 fn write_report(path: &Option<PathBuf>, report: &impl Serialize) -> Result<(), Usage> {
     let Some(path) = path else { return Ok(()) };
-    let text = serde_json::to_string_pretty(report).expect("a report contains only string keys");
+    let named = OfRelease { release: env!("CARGO_PKG_VERSION"), report };
+    let text = serde_json::to_string_pretty(&named).expect("a report contains only string keys");
     write_document(path, &text)
 }
 

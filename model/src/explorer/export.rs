@@ -35,5 +35,7 @@ pub fn export<W: Walk>(walk: W, actions: &[W::Action]) -> Option<Value> {
         path.push(json!({ "step": step(&shown, &next)?, "state": next.view() }));
         shown = next;
     }
-    Some(json!({ "served": header, "link": hash, "path": path }))
+
+    let release = env!("CARGO_PKG_VERSION");
+    Some(json!({ "release": release, "served": header, "link": hash, "path": path }))
 }

@@ -30,6 +30,7 @@ pub fn itf(export: &Value) -> Value {
     json!({
         "#meta": {
             "format": "ITF",
+            "release": export["release"],
             "source": served["slice"],
             "description": served["bounds"],
             // Some readers take only strings here.

@@ -30,6 +30,8 @@ const VERSION: u64 = 1;
 #[derive(Serialize, Deserialize)]
 pub struct SavedRun {
     quorate_run: u64,
+    /// The version that has saved it. Files of releases before 18 have none.
+    release: Option<String>,
     cluster: String,
     /// The invariant that is false in the last state.
     pub invariant: Option<String>,
@@ -67,6 +69,7 @@ impl SavedRun {
         let answers = std::mem::take(&mut *answers.lock().expect("no thread panics here"));
         SavedRun {
             quorate_run: VERSION,
+            release: Some(env!("CARGO_PKG_VERSION").to_owned()),
             cluster: check.slice.name.to_owned(),
             invariant,
             answers: check.rules.is_some().then_some(answers),

@@ -56,7 +56,8 @@ fn companies(explorer: &Explorer) -> HashSet<Company> {
     for (class, _) in &explorer.classes {
         let all = class.servers.iter().map(|it| it.states);
         let furthest = Few::from_iter(all.clone().map(|it| explorer.settler.common(it).furthest));
-        companies.extend(all.enumerate().map(|(server, states)| (server, states, furthest.clone())));
+        companies
+            .extend(all.enumerate().map(|(server, states)| (server, states, furthest.clone())));
     }
     companies
 }
@@ -93,7 +94,8 @@ fn holds(
             break;
         }
 
-        let mut arrive = |message: u32| moves.delivery(local, message, moves.messages[message].slot);
+        let mut arrive =
+            |message: u32| moves.delivery(local, message, moves.messages[message].slot);
         let real = arrive(message)?;
         let merged = merge.stand_in.map_or(Ok(Move { after: local, burst: SILENCE }), arrive)?;
 

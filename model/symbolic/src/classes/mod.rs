@@ -118,7 +118,12 @@ impl AnyNetwork<'_> {
     }
 
     /// Each attempt guesses less than the one before. The table keeps its numbers.
-    fn attempts(&self, actors: &mut dyn Actors, start: &Start, room: u32) -> Result<Outcome<Turn>, Error> {
+    fn attempts(
+        &self,
+        actors: &mut dyn Actors,
+        start: &Start,
+        room: u32,
+    ) -> Result<Outcome<Turn>, Error> {
         let mut refuted = Refuted::default();
         let mut repeats = 0;
         loop {

@@ -59,7 +59,8 @@ impl Searcher<'_> {
                 quorate_symbolic::Stage::Run => Stage::Shorten,
             };
             let states = countable(progress.states);
-            let is_stopped = self.is_stopped(stage, states) || (stage == Stage::Harm && states > most);
+            let is_stopped =
+                self.is_stopped(stage, states) || (stage == Stage::Harm && states > most);
             if is_stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
 
