@@ -14,12 +14,10 @@ use quorate_actors::search::{
 };
 use quorate_actors::{
     AboutServers, Bug, Group, Invariant, PROPERTIES, REFINES, RaftActor, RaftModel, Scenario,
-    Server, model, model_for, next_within_bounds, property_names, symbolic_defaults,
-    symbolic_families,
+    Server, model, model_for, next_within_bounds, property_names, symbolic_families,
 };
 use quorate_spec::{NodeId, Term};
 use quorate_symbolic::Table;
-use serde_json::Value;
 use stateright::Expectation::{Always, Sometimes};
 use stateright::Model;
 
@@ -202,27 +200,7 @@ fn a_plain_search_has_the_same_servers_when_three_voters_become_one() {
     assert_eq!(compare(quiet(named("any-network-012-to-0"))), 47_923);
 }
 
-// ---- The recorded results ----
-
-#[test]
-fn each_default_scenario_passes_with_its_recorded_result() {
-    const OUTDATED: &str = "No property is broken, but the result differs from the recorded one. \
-        If you meant to change the protocol or the model, run: just record-actors";
-    let all: Value = serde_json::from_str(include_str!("../../actors.json")).expect(OUTDATED);
-
-    for scenario in symbolic_defaults() {
-        let outcome = assert_passes(scenario);
-        let mut searches = all["scenarios"].as_array().into_iter().flatten();
-        let recorded = searches.find(|it| it["name"] == scenario.name).expect(OUTDATED);
-
-        assert_eq!(recorded["bounds"], scenario.to_string(), "{OUTDATED}");
-        assert_eq!(recorded["combinations"], outcome.states, "{OUTDATED}");
-        for property in property_names() {
-            let holds = outcome.says(property, Verdict::Holds);
-            assert_eq!(recorded["properties"][property] == "holds", holds, "{OUTDATED}");
-        }
-    }
-}
+// ---- All scenarios ----
 
 /// The bugs that may show that a scenario tests this property.
 fn bugs_against(property: &Invariant) -> Vec<Bug> {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::cover::{CoverIndex, Feature};
+use super::is_subset;
 use super::settle::{Class, Draft, Settler};
 use crate::interner::narrow;
 use crate::{Error, Start};
@@ -136,8 +137,7 @@ impl<'a> Explorer<'a> {
         self.index.any(&features, oldest, |other| {
             let other = self.class(other);
             let mut pairs = draft.states.iter().zip(&other.servers);
-            let has_states = pairs
-                .all(|(own, it)| *own == it.states || is_subset(&lists[*own], &lists[it.states]));
+            let has_states = pairs.all(|(own, it)| self.settler.contains(it.states, *own));
 
             // The draft's servers may be further on, so that more messages are alike for them.
             let merged = || moves.messages.all_merged(&other.network, &draft.milestones);
@@ -159,10 +159,4 @@ impl<'a> Explorer<'a> {
         let rank = ranks.fold(0, u128::saturating_add);
         self.waiting.push((Reverse(rank), sizes.fold(1, u64::saturating_mul), number));
     }
-}
-
-/// Both lists are sorted.
-fn is_subset(part: &[u32], whole: &[u32]) -> bool {
-    let mut rest = whole.iter();
-    part.len() <= whole.len() && part.iter().all(|it| rest.find(|other| *other >= it) == Some(it))
 }

@@ -280,3 +280,9 @@ fn with(network: &[u32], messages: &[u32]) -> Vec<u32> {
     }
     wider
 }
+
+/// Both lists are sorted.
+fn is_subset(part: &[u32], whole: &[u32]) -> bool {
+    let mut rest = whole.iter();
+    part.len() <= whole.len() && part.iter().all(|it| rest.find(|other| *other >= it) == Some(it))
+}

@@ -6,7 +6,7 @@ use foldhash::HashMap;
 
 use super::closure::Closer;
 use super::moves::Moves;
-use super::{Few, with};
+use super::{Few, is_subset, with};
 use crate::Error;
 use crate::interner::Interner;
 
@@ -93,6 +93,10 @@ impl<'a> Settler<'a> {
         self.common[states as usize]
     }
 
+    pub(super) fn contains(&self, whole: States, part: States) -> bool {
+        whole == part || is_subset(&self.lists[part], &self.lists[whole])
+    }
+
     /// The draft with exactly these servers and messages.
     pub(super) fn first(&mut self, locals: &[u32], messages: &[u32]) -> Result<Draft, Error> {
         let mut roots = Few::new();
@@ -154,13 +158,18 @@ impl<'a> Settler<'a> {
         parent: Option<&Class>,
         witness: Witness,
     ) -> Result<Class, Error> {
-        let Draft { mut roots, milestones, mut network, mut unsettled, .. } = draft;
+        let Draft { mut roots, states, milestones, mut network, mut unsettled } = draft;
         let mut servers =
             Few::from_iter((0..roots.len()).map(|it| Some(parent?.servers[it].clone())));
         let known_milestones = self.milestones.number(milestones);
 
         while let Some(server) = (0..roots.len()).find(|it| unsettled >> it & 1 == 1) {
-            let options = self.options(server, roots[server], &network, known_milestones)?;
+            let mut options = self.options(server, roots[server], &network, known_milestones)?;
+
+            // After a merge, an old way from the roots may seem to send something new.
+            if !options.is_cut && !self.contains(options.states, states[server]) {
+                options = self.options(server, states[server], &network, known_milestones)?;
+            }
             witness(server, &options);
 
             for news in &options.free {
