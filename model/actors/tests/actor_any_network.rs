@@ -140,7 +140,7 @@ fn compare(scenario: Scenario) -> usize {
         static JUDGED: RefCell<Combinations> = const { RefCell::new((0, 0)) };
     }
 
-    let scenario = Scenario { witnesses: &[], is_monitored: false, ..scenario };
+    let scenario = Scenario { witnesses: &[], ..scenario };
     let noting = claimed(scenario).property_of_servers(Always, "Notes", |servers| {
         JUDGED.with_borrow_mut(|it| add(it, servers));
         true

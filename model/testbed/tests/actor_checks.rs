@@ -149,8 +149,6 @@ fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
                 ("gap", "CommitSurvives") => &[Bug::AcksBeforeDurable],
                 // These have no lease.
                 ("read" | "reread", "NoStaleRead") => &[Bug::ReadsUnconfirmed],
-                // Only one server campaigns at a time.
-                ("eight", "ElectionSafety") => &[Bug::NoJointConsensus],
                 _ => bugs,
             };
 
