@@ -58,6 +58,7 @@ const CRATES: [(&str, &[&str]); 7] = [
     (
         "model/symbolic",
         &[
+            "classes",
             "search",
             "run",
             "judge",
@@ -67,6 +68,7 @@ const CRATES: [(&str, &[&str]); 7] = [
             "changes",
             "layout",
             "actors",
+            "boundary",
             "shown",
             "table",
             "plain",

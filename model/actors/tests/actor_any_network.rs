@@ -202,15 +202,6 @@ fn a_plain_search_has_the_same_servers_when_three_voters_become_one() {
 
 // ---- All scenarios ----
 
-/// The bugs that may show that a scenario tests this property.
-fn bugs_against(property: &Invariant) -> Vec<Bug> {
-    let further: &[Bug] = match property.name {
-        "NoStaleRead" | "NonDisruption" => &[Bug::ForgetsPromise],
-        _ => &[],
-    };
-    [property.bugs, further].concat()
-}
-
 #[test]
 #[ignore = "slow: .ci/long actor-any-network"]
 fn each_scenario_passes_and_some_bug_breaks_each_property_that_holds_there() {
@@ -225,7 +216,7 @@ fn each_scenario_passes_and_some_bug_breaks_each_property_that_holds_there() {
 
             for property in PROPERTIES.iter().filter(|it| outcome.says(it.name, Verdict::Holds)) {
                 let breaks = |bug| look_for(property.name, scenario, bug).run.is_some();
-                if !bugs_against(property).into_iter().any(breaks) {
+                if !property.bugs.iter().copied().any(breaks) {
                     complaints
                         .push(format!("no bug breaks {} in {}", property.name, scenario.name));
                 }
@@ -245,7 +236,13 @@ fn each_scenario_passes_and_some_bug_breaks_each_property_that_holds_there() {
 
 fn look_for(property: &'static str, scenario: Scenario, bug: Bug) -> Outcome {
     let model = model_for(scenario, bug, Some(property));
-    Search { wanted: Some(property), ..Search::default() }.run(&model)
+
+    // A bug may make the search endless.
+    let progress = |_, states| match states {
+        ..20_000_000 => ControlFlow::Continue(()),
+        _ => ControlFlow::Break(Interruption::TimeLimit),
+    };
+    Search { wanted: Some(property), progress: &progress, ..Search::default() }.run(&model)
 }
 
 /// Each property, a bug that breaks it, and a default scenario.
@@ -258,7 +255,7 @@ const BROKEN: [(&str, Bug, &str); 9] = [
     ("CommitSurvives", Bug::IgnoresLogs, "any-network-012-to-0"),
     ("StateMachineSafety", Bug::IgnoresLogs, "any-network-012-to-0"),
     ("NoFatalError", Bug::IgnoresLogs, "any-network-012-to-0"),
-    (REFINES, Bug::ForgetsVote, "any-network-third"),
+    (REFINES, Bug::IgnoresLogs, "any-network-third"),
 ];
 
 #[test]
@@ -309,15 +306,21 @@ fn a_rejected_step_ends_the_search_although_a_server_can_repeat_it_for_ever() {
 }
 
 #[test]
+fn a_double_vote_is_found_although_a_slow_disk_could_queue_votes_for_ever() {
+    let outcome = look_for("ElectionSafety", named("any-network-stall"), Bug::VotesTwice);
+    assert!(outcome.says("ElectionSafety", Verdict::Violated));
+}
+
+#[test]
 fn a_witness_about_a_stale_message_is_found_although_that_message_is_merged() {
     let scenario = Scenario { witnesses: &["LateVote"], ..quiet(pair("any-network-third")) };
     assert!(Search::default().run(&claimed(scenario)).says("LateVote", Verdict::Seen));
 }
 
 #[test]
-fn election_safety_is_not_tested_where_no_double_vote_could_break_it() {
+fn election_safety_is_not_tested_where_no_rival_could_win() {
     for name in ["any-network-01-to-0", "everything-01-to-0"] {
-        let outcome = look_for("ElectionSafety", named(name), Bug::VotesTwice);
+        let outcome = look_for("ElectionSafety", named(name), Bug::AnswersForTheLost);
         assert!(outcome.says("ElectionSafety", Verdict::Vacuous), "{name}");
     }
 }
@@ -367,7 +370,7 @@ fn an_interrupted_search_has_no_verdict() {
 /// properties out of the search.
 fn run(arguments: &str) -> (Option<i32>, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-actors"));
-    let output = program.args(arguments.split(' ')).arg("AnswersForTheLost").output();
+    let output = program.args(arguments.split(' ')).args(["AnswersForTheLost", REFINES]).output();
     let output = output.expect("the program starts");
 
     let text = if output.stdout.is_empty() { output.stderr } else { output.stdout };
@@ -400,6 +403,9 @@ fn the_program_obeys_its_limits_and_refuses_a_bound_on_messages() {
     let (code, text) = run(&format!("{SMALL} --in-flight 3"));
     assert!(code == Some(2) && text.contains("has no bound on messages"), "{text}");
 
-    let (code, text) = run("any-network-alone --in-flight 1 -v");
-    assert!(code == Some(0) && text.contains("at most 1 message may wait for a write"), "{text}");
+    let (code, text) = run("any-network-alone --in-flight 1");
+    assert!(
+        code == Some(0) && text.contains("at most 1 message may wait for a slow disk"),
+        "{text}"
+    );
 }

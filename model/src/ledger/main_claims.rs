@@ -44,7 +44,7 @@ In these searches, the network delays, reorders, repeats and loses any number of
 The default check has the scenarios that are named above. [All of them](model/actors/README.md#any-network) find no violation, and `.ci/long actor-any-network` repeats them:
 
 - Each of the 25 changes of voters among up to three servers, with two terms, and two leaders that send entries.
-- Three terms with three voters, or two terms with four. Four terms meet one change of voters, but only the first leader sends entries then.
+- Three terms with three voters, or two terms with four. With four terms, only the first leader sends entries.
 - A lease, with two terms. The clocks stop after one election timeout, so **a server that restarts after a vote cannot vote again in that term**. It meets one change of voters.
 - One further feature at a time, with two terms: handovers, snapshots, a command, lost disks, slow disks, or followers that believe their leader to be gone. At most two messages wait for one slow write.
 

@@ -8,6 +8,7 @@ use stateright::{Expectation, Model};
 
 use crate::boundary::BoundaryProbe;
 use crate::interner::{Interner, SharedInterner, narrow};
+use crate::plain::decides;
 use crate::table::Local;
 use crate::{Error, Event, Guide, Shown, Start, Step, Table};
 
@@ -230,16 +231,6 @@ impl<A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Actors for Guided<'_, A, C,
     fn decides(&self, property: usize) -> bool {
         decides(self.model, property, self.shown.state())
     }
-}
-
-/// Whether the state breaks the property at this position, or shows that witness.
-pub(crate) fn decides<A: Actor<Msg: Ord, Timer: Ord>, C>(
-    model: &ActorModel<A, C>,
-    property: usize,
-    state: &ActorModelState<A>,
-) -> bool {
-    let property = &model.properties[property];
-    (property.condition)(model, state) != (property.expectation == Expectation::Always)
 }
 
 fn refuse_unsupported<A: Actor<Msg: Ord, Timer: Ord>, C>(

@@ -7,7 +7,6 @@ use std::iter::repeat_n;
 use stateright::actor::{Actor, ActorModel, ActorModelAction, ActorModelState, Envelope, Network};
 use stateright::{Expectation, Model, Property};
 
-use crate::actors::decides;
 use crate::{Action, Error};
 
 /// A model whose links each hold `room` messages, for Stateright's searches. Its only property says
@@ -99,6 +98,16 @@ pub(crate) fn replay<A: Actor<Msg: Ord, Timer: Ord>, C>(
         taken.push(action);
     }
     Ok(taken)
+}
+
+/// Whether the state breaks the property at this position, or shows that witness.
+pub(crate) fn decides<A: Actor<Msg: Ord, Timer: Ord>, C>(
+    model: &ActorModel<A, C>,
+    property: usize,
+    state: &ActorModelState<A>,
+) -> bool {
+    let property = &model.properties[property];
+    (property.condition)(model, state) != (property.expectation == Expectation::Always)
 }
 
 /// The earlier messages that stay in flight after this action, and the messages that it sends.

@@ -61,7 +61,7 @@ fn common_fields(outcome: &Outcome) -> Value {
         "properties": Map::from_iter(verdicts),
         "run": run,
     });
-    if outcome.interruption.is_some() {
+    if outcome.interruption.is_some() && !scenario.is_symbolic() {
         let Depth { complete, longest } = outcome.depth;
         fields["depth"] = json!({ "complete": complete, "longest": longest });
     }

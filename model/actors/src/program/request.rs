@@ -267,7 +267,7 @@ impl Request {
     fn check_any_network(&self) -> Result<(), String> {
         for scenario in self.named.iter().filter(|it| it.is_any_network) {
             let name = scenario.name;
-            if self.bounds.in_flight.is_some() && !scenario.has_slow_disks {
+            if self.bounds.in_flight.is_some() && scenario.message_bound().is_none() {
                 return Err(format!("`{name}` has no bound on messages. Leave out --in-flight."));
             }
 
@@ -320,10 +320,9 @@ fn scenarios_of_family(name: &str) -> Option<Vec<Scenario>> {
 
 impl Bounds {
     fn applied_to(&self, usual: Scenario) -> Scenario {
-        let has_bound = !usual.is_any_network || usual.has_slow_disks;
         let mut scenario = Scenario {
             max_term: self.terms.map_or(usual.max_term, |terms| Term(terms as u64)),
-            in_flight: self.in_flight.filter(|_| has_bound).unwrap_or(usual.in_flight),
+            in_flight: usual.message_bound().and(self.in_flight).unwrap_or(usual.in_flight),
             crashes: self.crashes.unwrap_or(usual.crashes),
             is_monitored: !self.skips_monitor,
             ..usual

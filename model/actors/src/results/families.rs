@@ -10,8 +10,8 @@ use crate::{Group, Scenario, families};
 
 const SUBJECT: &str = "A family has each change of voters among its servers, which are the old and \
 the new voters together. Changes that differ only in names count once. The voters that leave are all \
-removed, or all become learners. ES counts the scenarios that test ElectionSafety: a server is a \
-candidate for a term that another has led, with a log that could win. QI counts those that test QuorumIntersection: two majorities \
+removed, or all become learners. ES counts the scenarios that test ElectionSafety: a candidate \
+could win a term that another has led. QI counts those that test QuorumIntersection: two majorities \
 could miss each other. With 0, a family is no evidence for that property. With 1 campaign at a time, \
 a family is little evidence about votes, whatever its ES.";
 

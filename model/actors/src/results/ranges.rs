@@ -73,13 +73,13 @@ pub(super) fn bounds_of_searches(scenarios: &[Scenario]) -> String {
 
 /// Such as "2 to 5 servers".
 fn range(bound: &Bound, scenarios: &[Scenario]) -> String {
+    // A further sentence names the scenarios without this bound, unless no other has it.
+    let bounded = Vec::from_iter(scenarios.iter().copied().filter(|it| (bound.value)(it) != ANY));
+    let scenarios = if bounded.is_empty() { scenarios } else { &bounded };
     let least = scenarios.iter().map(bound.value).min().unwrap_or(0);
 
     match largest(bound, scenarios) - least {
         0 => most(bound, scenarios),
-        _ if largest(bound, scenarios) == ANY => {
-            format!("from {least} to {}", most(bound, scenarios))
-        }
         1 => format!("{least} or {}", most(bound, scenarios)),
         _ => format!("{least} to {}", most(bound, scenarios)),
     }
@@ -114,6 +114,8 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
     };
 
     let unbounded = places(|it| it.is_any_network);
+    let waiting =
+        scenarios.iter().filter(|it| it.is_any_network).filter_map(Scenario::message_bound);
     let links = places(Scenario::bounds_links);
     let disks = places(|it| it.has_slow_disks);
     let snapshots = places(|it| it.has_snapshots && !it.loses_snapshots);
@@ -126,7 +128,13 @@ fn features(scenarios: &[Scenario]) -> Vec<String> {
 
     let sentences = [
         unbounded.map(|places| {
-            format!("Messages have no bound{places}, so only the servers count as a state.")
+            format!("The network has no bound{places}, and only servers count as states there.")
+        }),
+        waiting.max().map(|most| {
+            format!(
+                "But at most {} may wait for a slow disk's write.",
+                count(most as u64, "message")
+            )
         }),
         links.map(|places| format!("The bound on messages counts for each link{places}.")),
         disks.map(|places| format!("Disks are slow{places}.")),

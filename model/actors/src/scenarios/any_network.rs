@@ -111,9 +111,9 @@ pub(super) const FURTHER: &[Scenario] = &[
     },
     Scenario {
         name: "any-network-fourth",
-        witnesses: &["ThirdTermLed", "ElectedWhileJoint", "ChangeCompleted"],
+        witnesses: &["ThirdTermLed", "RivalInLeadersTerm"],
         max_term: Term(4),
         last_sending_term: Some(Term(1)),
-        ..REMOVE
+        ..BASE
     },
 ];

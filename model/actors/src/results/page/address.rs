@@ -25,7 +25,7 @@ pub(super) struct Subject {
     scenario: String,
     bug: Bug,
     terms: u64,
-    in_flight: usize,
+    in_flight: Option<usize>,
     crashes: Option<u8>,
 }
 
@@ -58,7 +58,10 @@ impl Address<'_> {
                 None => Bug::None,
             },
             terms: field("terms")?.parse().ok()?,
-            in_flight: field("in-flight")?.parse().ok()?,
+            in_flight: match field("in-flight")? {
+                "any" => None,
+                most => Some(most.parse().ok()?),
+            },
             crashes: match field("crashes")? {
                 "any" => None,
                 most => Some(most.parse().ok()?),
@@ -80,7 +83,8 @@ impl Address<'_> {
 
 impl Subject {
     pub(super) fn of(scenario: &Scenario, bug: Bug) -> Subject {
-        let Scenario { name, max_term, in_flight, crashes, .. } = *scenario;
+        let Scenario { name, max_term, crashes, .. } = *scenario;
+        let in_flight = scenario.message_bound();
         Subject { scenario: encoded(name), bug, terms: max_term.0, in_flight, crashes }
     }
 
@@ -107,7 +111,9 @@ impl Subject {
             fields.push(format!("bug={:?}", self.bug));
         }
         fields.push(format!("terms={}", self.terms));
-        fields.push(format!("in-flight={}", self.in_flight));
+        fields.push(
+            self.in_flight.map_or("in-flight=any".into(), |most| format!("in-flight={most}")),
+        );
         fields.push(self.crashes.map_or("crashes=any".into(), |most| format!("crashes={most}")));
         fields.extend(goal.map(|name| format!("goal={}", encoded(name))));
         fields.join("&")
@@ -141,6 +147,7 @@ impl Subject {
     fn known_scenario(&self) -> Option<Scenario> {
         let Subject { terms, in_flight, crashes, .. } = *self;
         let usual = Scenario::named(&self.scenario)?;
+        let in_flight = usual.message_bound().and(in_flight).unwrap_or(usual.in_flight);
         Some(Scenario { max_term: Term(terms), in_flight, crashes, ..usual })
     }
 

@@ -43,7 +43,7 @@ fn served(scenario: &Scenario, bug: Bug, run: &Run) -> Value {
         "claim": run.property,
         "limits": {
             "terms": scenario.max_term.0,
-            "in_flight": scenario.in_flight,
+            "in_flight": scenario.message_bound(),
             "crashes": scenario.crashes,
         },
     })

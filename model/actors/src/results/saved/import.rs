@@ -97,12 +97,15 @@ fn scenario(served: &Value) -> Result<Scenario, SavedRunError> {
 
     let limits = &served["limits"];
     let terms: u32 = number(&limits["terms"], "served.limits.terms")?;
-    let in_flight: u16 = number(&limits["in_flight"], "served.limits.in_flight")?;
+    let in_flight = match usual.message_bound() {
+        Some(_) => number::<u16>(&limits["in_flight"], "served.limits.in_flight")?.into(),
+        None => usual.in_flight,
+    };
     let crashes = match &limits["crashes"] {
         Value::Null => None,
         most => Some(number(most, "served.limits.crashes")?),
     };
-    Ok(Scenario { max_term: Term(terms.into()), in_flight: in_flight.into(), crashes, ..usual })
+    Ok(Scenario { max_term: Term(terms.into()), in_flight, crashes, ..usual })
 }
 
 fn number<T: TryFrom<u64>>(value: &Value, field: &'static str) -> Result<T, SavedRunError> {
