@@ -213,7 +213,10 @@ function showHeader() {
   at('mutant').hidden = !served.mutant;
   if (!served.mutant) return;
   const {about: what, bugs, claim, says} = served.mutant;
-  const parts = [make('strong', '', 'Broken on purpose: '), what + ' (' + bugs + ') ',
+  // A citation that begins with a code, such as A1, is a row of docs/audit/known-bugs.md.
+  const cite = (it) => it.replace(/^([A-Z]\d+) /, 'real bug $1, seen in ');
+  const source = bugs.split(', ').map(cite).join('; ');
+  const parts = [make('strong', '', 'Broken on purpose: '), what + ' (' + source + ') ',
     make('strong', '', 'Expected to break: '), make('span', 'badge false', claim), ' ' + says];
   if (served.trace) {
     const link = make('a', '', 'Open the counterexample');

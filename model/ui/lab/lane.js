@@ -56,6 +56,30 @@ function wait(lane, time) {
   return Math.max(0, ...times.slice(1).map((at, i) => at - times[i]));
 }
 
+// The reads that the script asks for. In one moment, such a read comes before the background client's.
+function scriptedReads(lane, script) {
+  const reads = new Set();
+  for (const { at, word } of script) {
+    const [, verb, server] = word.split(".");
+    if (verb !== "read") continue;
+    const read = lane.reads.find((it) => it.at === at * 1000 && it.server === Number(server) && !reads.has(it));
+    if (read) reads.add(read);
+  }
+  return reads;
+}
+
+// The kind and the words of an answer that has a value.
+function returned({ server, value, stale, newest }) {
+  return [stale ? "stale" : "right", `${name(server)} returns value ${value} ${stale ? `✕ the latest is ${newest}` : "✓"}`];
+}
+
+// The kind and the words of one read's outcome at this time.
+function outcome(read, time) {
+  const server = name(read.server);
+  if (read.answered === null || read.answered > time) return time - read.at > OVERDUE ? ["waits", `no answer from ${server}`] : ["waits", `sent to ${server}`];
+  return read.value === null ? ["waits", `${server} refuses it`] : returned(read);
+}
+
 export class LaneView {
   constructor(lane, run, stage, position) {
     this.lane = lane;
@@ -64,7 +88,12 @@ export class LaneView {
     this.caption = new Caption(this.ring, stage.why);
     this.counters = SHOWN[run.scene.id].map((key) => ({ key, ...COUNTERS[key], node: el("dd", {}, "0") }));
     this.claims = el("div", { class: "broken", hidden: true });
-    this.reader = lane.reads.length ? el("p", { class: "reader" }) : null;
+    const scripted = scriptedReads(lane, run.script);
+    this.ownReads = [...scripted];
+    this.backgroundReads = lane.reads.filter((it) => !scripted.has(it));
+    this.reader = this.backgroundReads.length ? el("p", { class: "reader" }) : null;
+    this.ownReader = this.ownReads.length ? el("p", { class: "reader own" }) : null;
+    const readers = lane.reads.length ? el("div", {}, this.reader, this.ownReader) : null;
     this.logs = this.buildLogs(run.settings.servers);
     const id = `lane-${position}`;
     this.root = el("section", { class: "lane", "aria-labelledby": id, "data-lane": position },
@@ -73,7 +102,7 @@ export class LaneView {
         el("p", { class: "about", title: lane.rules.join("; ") }, lane.about || lane.rules.join("; ")),
         el("dl", { class: "counters" }, this.counters.map((counter) =>
           el("div", { "data-counter": counter.key }, counter.node, el("dt", {}, counter.label))))),
-      el("div", { class: "picture" }, this.ring.root, this.reader, this.caption.root),
+      el("div", { class: "picture" }, this.ring.root, readers, this.caption.root),
       this.claims, this.logs.root);
   }
 
@@ -100,26 +129,33 @@ export class LaneView {
       counter.node.parentElement.dataset.bad = value > (counter.bad ?? Infinity);
     }
     this.drawReader(time);
+    this.drawOwnRead(time);
     this.drawClaims(time, position);
     const last = Math.max(...views.map((view) => view.log.reduce((sum, [, many]) => sum + many, view.base)));
     views.forEach((view, server) => this.drawLog(server, view, Math.max(0, last - cellsShown())));
   }
 
-  // Shows the client's last answer, or that it is still waiting.
+  // Shows the background client's last answer, or that it is still waiting.
   drawReader(time) {
     if (!this.reader) return;
-    const asked = this.lane.reads.slice(0, count(this.lane.reads, time));
+    const asked = this.backgroundReads.slice(0, count(this.backgroundReads, time));
     const shown = asked.findLast((it) => it.answered !== null && it.answered <= time);
     const overdue = asked.slice(asked.indexOf(shown) + 1).findLast((it) => time - it.at > OVERDUE);
 
     let [kind, text] = ["", ""];
     if (overdue || shown?.value === null) [kind, text] = ["waits", `no answer from ${name((overdue ?? shown).server)}`];
-    else if (shown) {
-      kind = shown.stale ? "stale" : "right";
-      text = `${name(shown.server)} returns value ${shown.value} ${shown.stale ? `✕ the latest is ${shown.newest}` : "✓"}`;
-    }
+    else if (shown) [kind, text] = returned(shown);
     this.reader.dataset.kind = kind;
-    say(this.reader, text && `A client reads: ${text}`);
+    say(this.reader, text && `Background reads: ${text}`);
+  }
+
+  // Shows the outcome of the person's latest read.
+  drawOwnRead(time) {
+    if (!this.ownReader) return;
+    const read = this.ownReads.findLast((it) => it.at <= time);
+    const [kind, text] = read ? outcome(read, time) : ["", ""];
+    this.ownReader.dataset.kind = kind;
+    say(this.ownReader, text && `Your read at ${seconds(read.at)}: ${text}`);
   }
 
   // Names each claim that is broken by now, with a button that leads to its moment.

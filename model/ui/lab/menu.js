@@ -3,6 +3,21 @@
 import { byId, el, name } from "./dom.js";
 import { role } from "./ring.js";
 
+// Whether a server may be elected. A removed voter may, until it knows that its removal is committed
+// (thesis §4.2.2).
+function mayStand(lane, server, view) {
+  if (view.votes || lane.switches.includes("NonVoterCampaigns")) return true;
+  const latest = view.configurations.at(-1) ?? 0;
+  const before = lane.tracks[server].findLast((it) => it.at < view.at && (it.configurations.at(-1) ?? 0) < latest);
+  return latest > view.commit && Boolean(before?.votes);
+}
+
+// Whether a server may succeed the leader. The leader's configuration decides, if a server leads.
+function maySucceed(views, server) {
+  const leaders = views.filter((view) => view.up && view.role === "leader");
+  return (leaders.length ? leaders : [views[server]]).some((view) => view.members.voters.includes(server));
+}
+
 export class Menu {
   constructor(stage) {
     this.stage = stage;
@@ -19,7 +34,8 @@ export class Menu {
   // Offers only the actions that can have an effect now.
   server(event, ring, server) {
     const { time } = this.stage.player;
-    const view = ring.view(server, time);
+    const views = ring.places.map((_, each) => ring.view(each, time));
+    const view = views[server];
     const others = ring.places.map((_, other) => other).filter((other) => other !== server);
     const cuts = (other) => [ring.isCut(server, other, time), ring.isCut(other, server, time)];
     const isCut = (other) => cuts(other).includes(true);
@@ -28,12 +44,13 @@ export class Menu {
     this.stage.picked = server;
 
     const rate = view.clock[2];
+    const follows = view.up && view.role !== "leader";
     const actions = [
       [view.up, "Crash", `crash.${server}`, "do-crash"],
       [!view.up && !view.stopped, "Restart", `restart.${server}`, "do-restart"],
       [others.flatMap(cuts).includes(false), "Isolate", `isolate.${server}`, "do-isolate"],
-      [view.up && view.role !== "leader", "Start an election", `campaign.${server}`, "do-campaign"],
-      [view.up && view.role !== "leader", "Make it leader", `transfer.${server}`, "do-transfer"],
+      [follows && mayStand(ring.lane, server, view), "Start an election", `campaign.${server}`, "do-campaign"],
+      [follows && maySucceed(views, server), "Make it leader", `transfer.${server}`, "do-transfer"],
       [view.up, "Read from it", `read.${server}`, "do-read"],
       [view.up && !view.snapshot, "Write a snapshot", `snapshot.${server}.800`, "do-snapshot"],
       [rate === 100, "Slow its clock", `rate.${server}.50`, "do-slow"],

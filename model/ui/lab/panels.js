@@ -126,7 +126,8 @@ function cluster(stage) {
       el("button", { type: "button", id: "do-heal-all", onclick: () => stage.act(["heal"]) }, "Heal all links"),
       el("button", { type: "button", id: "do-seed", onclick: () => stage.change({ seed: String((Number(stage.setting("seed")) + 1) % 1000000) }) }, "Other random numbers")),
     el("div", { class: "choice", role: "group", "aria-label": "Voting members" }, "Members", ids.map((id) => [boxes[id], el("label", { for: `voter-${id}` }, name(id))])),
-    el("div", { class: "buttons" }, button));
+    el("div", { class: "buttons" }, button),
+    settings.reads ? el("p", { class: "hint", id: "background" }, `A background client reads from ${name(settings.reader)} every ${settings.reads} ms.`) : null);
 }
 
 // Changes the number of servers. The events of missing servers leave the script, and a message lists them.

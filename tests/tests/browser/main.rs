@@ -231,6 +231,15 @@ async fn two_halves_are_drawn_apart_and_their_download_opens_again() {
 }
 
 #[tokio::test]
+async fn the_header_explains_the_source_of_a_mutant() {
+    let Some(page) = Page::open().await else { return };
+    page.visit(&counterexample(Mutation::CountsOldVotes).link).await;
+    let text = page.text("#mutant").await;
+    assert!(text.contains("(real bug A1, seen in xraft#33)"), "{text}");
+    page.close().await;
+}
+
+#[tokio::test]
 async fn a_dead_link_and_a_stale_one_say_so() {
     let Some(page) = Page::open().await else { return };
     let served = counterexample(Mutation::CountsOldVotes);

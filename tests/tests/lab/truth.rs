@@ -36,7 +36,7 @@ async fn the_picture_and_the_menus_show_what_the_engine_did() {
     page.visit("#scene=own&script=0.members.1.2.3.4&t=6000").await;
     assert_eq!(each(&page, "[data-counter=stale] dd", "it.textContent").await, json!(["0", "0"]));
     assert_eq!(each(&page, ".broken", "it.hidden").await, json!([true, true]));
-    assert_eq!(page.text(".reader").await, "A client reads: no answer from n0");
+    assert_eq!(page.text(".reader").await, "Background reads: no answer from n0");
     assert_eq!(page.text("[data-counter=terms] dd").await, "1");
     assert_eq!(page.text("[data-counter=terms] dt").await, "new term");
 
@@ -82,6 +82,67 @@ async fn only_actions_with_an_effect_are_offered(page: &Page) {
     let told = "Nothing happens: n1 is running";
     page.until(&format!("document.getElementById('happening').textContent.includes('{told}')"))
         .await;
+}
+
+#[tokio::test]
+async fn a_read_from_the_menu_has_its_own_line() {
+    let Some(page) = Lab::open().await else { return };
+    let lines = async |selector| each(&page, selector, "it.textContent").await;
+
+    let removed = "#scene=own&script=300.members.1.2.3";
+    let silent = "Background reads: no answer from n0";
+    page.visit(&format!("{removed}&t=1800")).await;
+    assert_eq!(lines(".reader").await, json!([silent, silent]));
+    assert_eq!(page.text("#background").await, "A background client reads from n0 every 200 ms.");
+
+    page.follow(&format!("{removed}_3000.isolate.2_3060.read.2&t=4200")).await;
+    assert_eq!(page.text(".reader").await, silent);
+    assert_eq!(page.text(".reader.own").await, "Your read at 3.06 s: no answer from n2");
+    show(&page, 3_000_000).await;
+    assert_eq!(lines(".reader.own").await, json!(["", ""]));
+
+    // The background client reads from the same server in the same moment.
+    let address = "scene=own&script=1000.read.0";
+    let lane = run(&SceneSetup::parse(address).expect("a valid address")).lanes.swap_remove(0);
+    let read = lane.reads.iter().find(|read| read.at == 1_000_000);
+    let value = read.and_then(|read| read.value).expect("the leader answers");
+    page.follow(&format!("#{address}&t=1000")).await;
+    assert_eq!(page.text(".reader.own").await, "Your read at 1.00 s: sent to n0");
+    show(&page, 3_000_000).await;
+    let answer = format!("Your read at 1.00 s: n0 returns value {value} ✓");
+    assert_eq!(page.text(".reader.own").await, answer);
+    finish(page).await;
+}
+
+#[tokio::test]
+async fn a_menu_offers_the_lead_only_to_a_server_that_can_take_it() {
+    let Some(page) = Lab::open().await else { return };
+    let offers = async |address: &str, server| {
+        page.visit(&format!("#{address}")).await;
+        let menu = menu_of(&page, server).await;
+        page.press(Key::Escape + "").await;
+        ["do-campaign", "do-transfer"].map(|action| menu.contains(action))
+    };
+
+    let removed = "scene=own&script=300.members.1.2.3&t=1800";
+    assert_eq!(offers(removed, 4).await, [false, false]);
+    assert_eq!(offers("scene=own&voters=4&t=1000", 4).await, [false, false]);
+    assert_eq!(offers("scene=own&voters=4&t=1000", 3).await, [true, true]);
+    let broken = "scene=own&voters=4&lanes=0-NonVoterCampaigns&t=100";
+    assert_eq!(offers(broken, 4).await, [true, false]);
+
+    // n4 does not know that it is removed, but the leader does.
+    let unaware = "scene=own&lanes=psq&script=200.isolate.4_300.members.0.1.2&t=1800";
+    assert_eq!(offers(unaware, 4).await, [true, false]);
+
+    // n4 has the entry that removes it, but does not know that the entry is committed.
+    let address = "scene=own&script=300.members.1.2.3";
+    let lane = run(&SceneSetup::parse(address).expect("a valid address")).lanes.swap_remove(0);
+    let leaving = lane.tracks[4].iter().find(|view| !view.votes).expect("n4 gets the entry");
+    assert!(leaving.configurations.last() > Some(&leaving.commit), "{leaving:?}");
+    let moment = format!("{address}&t={}", leaving.at / 1000 + 1);
+    assert_eq!(offers(&moment, 4).await, [true, false]);
+    finish(page).await;
 }
 
 #[tokio::test]
