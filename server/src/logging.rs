@@ -22,7 +22,8 @@ const LONGEST_LINE: usize = 16 << 10;
 /// How long the end of the program waits for stderr.
 const FAREWELL: Duration = Duration::from_secs(2);
 
-static IS_JSON: AtomicBool = AtomicBool::new(false);
+/// Whether the reason for a failure is a log line in JSON.
+static FAILS_IN_JSON: AtomicBool = AtomicBool::new(false);
 static IS_MUTED: AtomicBool = AtomicBool::new(false);
 /// The only thread that may still log, once the program has failed.
 static LAST_WRITER: OnceLock<ThreadId> = OnceLock::new();
@@ -53,8 +54,13 @@ pub(crate) fn start(level: LevelFilter, format: LogFormat) {
         LogFormat::Json => lines.json().flatten_event(true).with_span_list(false).init(),
     }
 
-    IS_JSON.store(format == LogFormat::Json, Ordering::Relaxed);
+    FAILS_IN_JSON.store(format == LogFormat::Json, Ordering::Relaxed);
     std::panic::set_hook(Box::new(|panic| fail(&panic.to_string())));
+}
+
+/// Writes the reason for a failure as plain text, whatever form the log lines have.
+pub(crate) fn fail_in_text() {
+    FAILS_IN_JSON.store(false, Ordering::Relaxed);
 }
 
 /// Drops all lines until the program fails.
@@ -71,7 +77,7 @@ pub(crate) fn end_with(reason: &str) {
 /// Writes why the program or one of its threads ends.
 fn fail(reason: &str) {
     IS_MUTED.store(false, Ordering::Relaxed);
-    if IS_JSON.load(Ordering::Relaxed) {
+    if FAILS_IN_JSON.load(Ordering::Relaxed) {
         tracing::error!("{}", reason.trim_start_matches("error: "));
     } else {
         say(&format!("{reason}\n"));

@@ -129,6 +129,11 @@ fn start_logging(line: &CommandLine) {
     };
     logging::start(line.log.unwrap_or(usual), line.log_format);
 
+    // An operator's command may share a node's settings, but a person reads its error.
+    if !matches!(line.command, ServerCommand::Serve(_) | ServerCommand::Dev(_)) {
+        logging::fail_in_text();
+    }
+
     // Under `2>&1`, a warning or a line of progress would become part of the backup.
     match &line.command {
         ServerCommand::Backup(backup) if files::gets_errors(&backup.file) => logging::mute(),

@@ -52,6 +52,7 @@ impl KeyValueServer {
 
         let plan = PortPlan::judge(options).await?;
         let (ports, credentials) = open_ports(&plan, options).await?;
+        plan.warn_if_open(options);
         let memory = MemoryLimits::choose(options);
 
         let site = options.site(plan.nodes, credentials.security.clone())?;

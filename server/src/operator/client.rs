@@ -216,7 +216,7 @@ impl AdminClient {
         let is_local = stream.peer_addr().is_ok_and(|it| is_loopback(&it));
         if is_local && !authorizations.is_empty() {
             let judged = self.recipients.check(&stream).await;
-            judged.map_err(|why| format!("the node at {} {why}", self.address))?;
+            judged.map_err(|why| format!("the program at {} {why}", self.address))?;
             for value in authorizations {
                 request = request.header(header::AUTHORIZATION, value);
             }

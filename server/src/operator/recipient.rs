@@ -23,7 +23,7 @@ impl PasswordRecipients {
         PasswordRecipients([0, geteuid().as_raw()].into_iter().chain(owner).collect())
     }
 
-    /// Judges the other end of this connection. An error continues the words "the node at ADDRESS".
+    /// Judges the other end of this connection. An error continues the words "the program at ADDRESS".
     pub(super) async fn check(&self, stream: &TcpStream) -> Result<(), String> {
         // Only Linux says who owns the other end.
         if !cfg!(target_os = "linux") {
@@ -33,8 +33,9 @@ impl PasswordRecipients {
         match other_user(stream).await {
             Ok(Some(user)) if self.0.contains(&user) => Ok(()),
             Ok(Some(user)) => Err(format!(
-                "runs as the user {user}, who may not know the password, so it was not sent. If that is the \
-                 node's user, run this command as that user, or give a --password-file that this user owns"
+                "runs as the user {user}, so the password was not sent. If that is the node's user, run this \
+                 command as that user, or give a --password-file that this user owns. Otherwise another \
+                 user holds the node's port: stop that program, or ask another node with --admin"
             )),
             Ok(None) => {
                 Err("does not answer, or runs in a container, so the password was not sent. Ask \

@@ -8,6 +8,7 @@ use clap::{Args, CommandFactory};
 use tokio::net::{TcpListener, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use tracing::warn;
 
 use super::options::ServeOptions;
 use super::password_file::VARIABLE;
@@ -57,7 +58,7 @@ pub(crate) struct PortPlan {
 
 impl PortPlan {
     /// # Errors
-    /// A [`WrongSetting`] that names every port that lacks its guard.
+    /// A [`WrongSetting`] that names every port that lacks its guard, with one problem on each line.
     pub(crate) async fn judge(options: &ServeOptions) -> Result<PortPlan, CommandError> {
         let mut plan = PortPlan {
             clients: PortAddress::resolve("--clients", &options.clients).await?,
@@ -78,33 +79,34 @@ impl PortPlan {
         }
         if !refusals.is_empty() {
             refusals.extend(idle_variables());
-            return Err(WrongSetting(refusals.join(". ")).into());
+            return Err(WrongSetting(refusals.join(".\n")).into());
         }
         Ok(plan)
+    }
+
+    /// Warns if `--trust-client-network` has opened the data to other machines.
+    pub(crate) fn warn_if_open(&self, options: &ServeOptions) {
+        if let Some(public) = self.public_for_clients()
+            && !options.access.password.is_set()
+        {
+            warn!(
+                "OPEN: clients need no password. Anyone who can reach {public} can read and change the \
+                 data: set --password-file or {VARIABLE}, unless only your clients are on this network"
+            );
+        }
+    }
+
+    /// The flags and values of the ports for clients that lie outside loopback.
+    fn public_for_clients(&self) -> Option<String> {
+        let ports = [&self.clients].into_iter().chain(&self.sentinel);
+        let public = Vec::from_iter(ports.filter_map(PortAddress::public));
+        (!public.is_empty()).then(|| public.join(" and "))
     }
 
     /// For the ports of clients and operators.
     fn refusals(&self, options: &ServeOptions) -> Vec<String> {
         let mut refusals = Vec::new();
-
-        let ports = [&self.clients].into_iter().chain(&self.sentinel);
-        let public = Vec::from_iter(ports.filter_map(PortAddress::public)).join(" and ");
-        if !public.is_empty() && !options.trust.trust_client_network {
-            if !options.access.password.is_set() {
-                refusals.push(format!(
-                    "Other machines can reach {public}, and could read and write without a password. Set \
-                     --password-file or {VARIABLE}. Or set --trust-client-network, if only your clients can \
-                     reach this network"
-                ));
-            }
-            if !options.access.has_certificate() && !options.trust.allow_unencrypted_clients {
-                refusals.push(format!(
-                    "Clients would send the password and the data unencrypted to {public}. Set \
-                     --clients-certificate and --clients-key. Or set --allow-unencrypted-clients, if nobody \
-                     else can see this network's traffic"
-                ));
-            }
-        }
+        refusals.extend(self.public_for_clients().and_then(|it| refusal_for_clients(&it, options)));
 
         if let Some(public) = self.admin.public().filter(|_| options.tls.authority.is_none()) {
             refusals.push(format!(
@@ -114,6 +116,30 @@ impl PortPlan {
         }
         refusals
     }
+}
+
+/// One refusal covers the password and TLS, because `--trust-client-network` waives both.
+fn refusal_for_clients(public: &str, options: &ServeOptions) -> Option<String> {
+    if options.trust.trust_client_network {
+        return None;
+    }
+
+    let lacks_tls = !options.access.has_certificate() && !options.trust.allow_unencrypted_clients;
+    if !options.access.password.is_set() {
+        let tls = if lacks_tls { ", with --clients-certificate and --clients-key" } else { "" };
+        return Some(format!(
+            "Other machines can reach {public}, and could read and write without a password. Set \
+             --password-file or {VARIABLE}{tls}. Or set --trust-client-network instead, if only your \
+             clients can reach this network"
+        ));
+    }
+    lacks_tls.then(|| {
+        format!(
+            "Clients would send the password and the data unencrypted to {public}. Set \
+             --clients-certificate and --clients-key. Or set --allow-unencrypted-clients, if nobody \
+             else can see this network's traffic"
+        )
+    })
 }
 
 /// A node on loopback would still send its data to a member elsewhere.

@@ -106,10 +106,16 @@ fn parse(text: &[u8], source: &str, origin: PasswordOrigin) -> Result<PasswordTe
     }
     let is_valid = |it: &Vec<u8>| it.len() <= LONGEST_PASSWORD && !it.contains(&0);
     let count = found.passwords.len();
-    if !(1..=MOST_PASSWORDS).contains(&count) || !found.passwords.iter().all(is_valid) {
+    if count == 0 || !found.passwords.iter().all(is_valid) {
         return Err(format!(
             "{source} holds no valid password: write one line of 1 to {LONGEST_PASSWORD} bytes in UTF-8, \
              or two such lines during a change. Begin any other line with #"
+        ));
+    }
+    if count > MOST_PASSWORDS {
+        return Err(format!(
+            "{source} has {count} passwords, but at most {MOST_PASSWORDS} are allowed: keep one, or the old \
+             and the new one during a change. Begin any other line with #"
         ));
     }
 

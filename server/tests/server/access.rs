@@ -69,7 +69,7 @@ fn both_passwords_count_during_a_change() {
     });
     assert!(!admits("") && !admits("other"));
     reload("old\nnew\nthird");
-    eventually("three are refused", || cluster.log(1).find("no valid password"));
+    eventually("three are refused", || cluster.log(1).find("has 3 passwords, but at most 2"));
     assert!(admits("old") && !admits("third"));
     reload("new");
     eventually("the old password ends", || {

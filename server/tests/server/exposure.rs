@@ -132,6 +132,42 @@ fn a_password_crosses_no_network_unencrypted_without_a_flag() {
 }
 
 #[test]
+fn only_a_public_port_for_clients_without_a_password_gets_a_warning() {
+    let Some(cluster) = plan() else { return };
+    let folder = cluster.folder.path();
+
+    for (settings, open) in [
+        ("--clients=outer:1", Some("--clients outer:1")),
+        ("--sentinel=outer:1", Some("--sentinel outer:1")),
+        ("--clients=outer:1 QUORATE_PASSWORD=s3cret", None),
+        ("--clients=inner:1", None),
+    ] {
+        assert_eq!(try_start(folder, &format!("{settings} {CLIENT_FLAG}")), Ok(()));
+        let log = fs::read_to_string(folder.join("log")).unwrap();
+        let warning = log.lines().find(|it| it.contains(" WARN ") && it.contains("OPEN: "));
+        assert_eq!(warning.is_some(), open.is_some(), "{settings}: {log}");
+        assert!(warning.zip(open).is_none_or(|(line, port)| line.contains(port)), "{log}");
+    }
+}
+
+#[test]
+fn each_refused_port_has_one_line_with_the_flags_that_it_lacks() {
+    let Some(cluster) = plan() else { return };
+    let folder = cluster.folder.path();
+
+    let error =
+        try_start(folder, "--clients=outer:1 --admin=outer:2 --listen=outer:3").unwrap_err();
+    let [clients, admin, nodes] = Vec::from_iter(error.lines())[..] else { panic!("{error}") };
+    assert!(admin.contains("--admin outer:2") && nodes.contains("--listen outer:3"), "{error}");
+    let choice =
+        format!("with --clients-certificate and --clients-key. Or set {CLIENT_FLAG} instead");
+    assert!(clients.contains(&choice), "{error}");
+
+    let error = try_start(folder, &format!("--clients=outer:1 {PLAIN_FLAG}")).unwrap_err();
+    assert!(error.lines().count() == 1 && !error.contains("--clients-certificate"), "{error}");
+}
+
+#[test]
 fn no_flag_makes_a_password_optional() {
     for flag in [PLAIN_FLAG, CLIENT_FLAG] {
         let mut cluster = Cluster::plan_founding("trusted", &[1]);
@@ -208,8 +244,9 @@ fn the_refusal_names_a_misspelt_or_empty_variable_without_its_value() {
         ("QUORATE_PASSWORD_FILE=", "QUORATE_PASSWORD_FILE is empty", CLIENT_FLAG),
     ] {
         let error = try_start(folder, &format!("--clients=outer:1 {variable}")).unwrap_err();
-        let refusal = error.lines().last().unwrap();
-        assert!(refusal.contains(verdict) && refusal.contains(remedy), "{error}");
+        let refusal = &error[error.rfind("error: ").unwrap()..];
+        assert!(refusal.lines().last().unwrap().contains(verdict), "{error}");
+        assert!(refusal.lines().next().unwrap().contains(remedy), "{error}");
         assert!(!refusal.contains("QUORATE_MEMBERS"), "{error}");
     }
 }

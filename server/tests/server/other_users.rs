@@ -59,6 +59,8 @@ fn another_user_at_the_port_of_a_stopped_node_gets_nothing() {
         let (heard, error) = overheard(AS_NOBODY, arguments);
         assert!(heard.lines().skip(1).all(|it| it == "got []"), "{heard}");
         assert!(error.contains("runs as the user 65534") && !error.contains("s3cret"), "{error}");
+        assert!(error.starts_with("error: the program at 127.0.0.1:"), "{error}");
+        assert!(error.contains("Otherwise another user holds the node's port"), "{error}");
     }
     let (heard, _) = overheard("", &["status"]);
     assert!(heard.contains("authorization: Basic"), "the command's own user gets it: {heard}");

@@ -43,6 +43,24 @@ fn a_flag_overrides_a_variable_and_that_overrides_the_file() {
 }
 
 #[test]
+fn only_a_node_logs_its_error_as_json() {
+    let folder = tempfile::tempdir().expect("the temporary folder is writable");
+    let settings = "log-format = 'json'\nid = 1\ndata = 'data'\nmembers = '1=127.0.0.1:0'\n\
+                    clients = '0.0.0.0:0'\nadmin = '127.0.0.1:0'\nlisten = '0.0.0.0:0'";
+    std::fs::write(folder.path().join("q.toml"), settings).expect("the folder is writable");
+    let error_of = |name| {
+        let mut command = Command::new(QUORATE);
+        let output = command.args([name, "--config", "q.toml"]).current_dir(&folder).output();
+        String::from_utf8(output.expect("the program runs").stderr).expect("it is text")
+    };
+
+    let error = error_of("status");
+    assert!(error.starts_with("error: cannot reach the node"), "{error}");
+    let line: Value = serde_json::from_str(&error_of("serve")).expect("it is one object");
+    assert_eq!(line["level"], "ERROR");
+}
+
+#[test]
 fn a_wrong_setting_is_named_with_its_line_and_exits_with_2() {
     let folder = tempfile::tempdir().expect("the temporary folder is writable");
     for (settings, variable, expected) in [
@@ -94,7 +112,8 @@ fn a_start_that_no_restart_can_repair_exits_with_2() {
         ("QUORATE_ADMIN", "0.0.0.0:0", 2, "without certificates"),
         ("QUORATE_MEMBERS", "1=127.0.0.1:0,2=127.0.0.1:0", 2, "the same address"),
         ("QUORATE_CLOCK_DRIFT", "999999", 2, "--clock-drift"),
-        ("QUORATE_PASSWORD", "one\ntwo\nthree", 2, "no valid password"),
+        ("QUORATE_PASSWORD", "one\ntwo\nthree", 2, "has 3 passwords, but at most 2 are allowed"),
+        ("QUORATE_PASSWORD", "", 2, "no valid password"),
         ("QUORATE_PASSWORD_FILE", "missing", 1, "cannot read the password file"),
     ] {
         let mut command = Command::new(QUORATE);
