@@ -14,10 +14,12 @@ use quorate_actors::search::{
 };
 use quorate_actors::{
     AboutServers, Bug, Group, Invariant, PROPERTIES, REFINES, RaftActor, RaftModel, Scenario,
-    Server, model, model_for, next_within_bounds, property_names, symbolic_families,
+    Server, model, model_for, model_of, next_within_bounds, property_names, symbolic_families,
 };
-use quorate_spec::{NodeId, Term};
+use quorate_spec::{NodeId, Protocol, Term};
 use quorate_symbolic::Table;
+use quorate_testbed::rules::guards::Guards;
+use quorate_testbed::rules::mutants::Mutation;
 use stateright::Expectation::{Always, Sometimes};
 use stateright::Model;
 
@@ -30,11 +32,15 @@ fn named(name: &str) -> Scenario {
     Scenario::named(name).expect(name)
 }
 
-/// The model without a user's records, which could read messages.
-fn claimed(scenario: Scenario) -> RaftModel {
-    let mut model = model(scenario, Bug::None);
+/// A user's records could read messages.
+fn without_own_records(mut model: RaftModel) -> RaftModel {
     let own = slow_conditions(&model);
     model.properties.retain(|it| !own.contains(&it.name));
+    model
+}
+
+fn claimed(scenario: Scenario) -> RaftModel {
+    let model = without_own_records(model(scenario, Bug::None));
 
     let has = |name| model.properties.iter().any(|it| it.name == name);
     assert!(property_names().all(has), "the conditions were edited, and `vetted.rs` was not");
@@ -202,6 +208,18 @@ fn a_plain_search_has_the_same_servers_when_three_voters_become_one() {
 
 // ---- All scenarios ----
 
+fn some_bug_breaks(property: &Invariant, scenario: Scenario) -> bool {
+    // If each commit needs both followers, no election can lose one. But a follower can still mix two logs.
+    let mixing = [Mutation::NeverTruncates, Mutation::CommitsBeyondValidated].map(|mutant| {
+        let raft = Protocol { rules: Guards::broken(mutant).silent(), params: scenario.params };
+        model_of(Scenario { is_monitored: false, ..scenario }, raft)
+    });
+
+    let usual = property.bugs.iter().map(|bug| model_for(scenario, *bug, Some(property.name)));
+    let further = mixing.into_iter().filter(|_| property.name != REFINES).map(without_own_records);
+    usual.chain(further).any(|model| search_for(property.name, &model).run.is_some())
+}
+
 #[test]
 #[ignore = "slow: .ci/long actor-any-network"]
 fn each_scenario_passes_and_some_bug_breaks_each_property_that_holds_there() {
@@ -215,8 +233,7 @@ fn each_scenario_passes_and_some_bug_breaks_each_property_that_holds_there() {
             combinations += outcome.states;
 
             for property in PROPERTIES.iter().filter(|it| outcome.says(it.name, Verdict::Holds)) {
-                let breaks = |bug| look_for(property.name, scenario, bug).run.is_some();
-                if !property.bugs.iter().copied().any(breaks) {
+                if !some_bug_breaks(property, scenario) {
                     complaints
                         .push(format!("no bug breaks {} in {}", property.name, scenario.name));
                 }
@@ -235,14 +252,16 @@ fn each_scenario_passes_and_some_bug_breaks_each_property_that_holds_there() {
 // ---- Bugs ----
 
 fn look_for(property: &'static str, scenario: Scenario, bug: Bug) -> Outcome {
-    let model = model_for(scenario, bug, Some(property));
+    search_for(property, &model_for(scenario, bug, Some(property)))
+}
 
+fn search_for(property: &'static str, model: &RaftModel) -> Outcome {
     // A bug may make the search endless.
     let progress = |_, states| match states {
         ..20_000_000 => ControlFlow::Continue(()),
         _ => ControlFlow::Break(Interruption::TimeLimit),
     };
-    Search { wanted: Some(property), progress: &progress, ..Search::default() }.run(&model)
+    Search { wanted: Some(property), progress: &progress, ..Search::default() }.run(model)
 }
 
 /// Each property, a bug that breaks it, and a default scenario.
