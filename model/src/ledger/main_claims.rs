@@ -41,17 +41,17 @@ const ANY_NETWORK: &str = "
 ### Any network
 
 In these searches, the network delays, reorders, repeats and loses any number of messages, any server campaigns, and any server crashes any number of times.
-The default check has the scenarios that are named above. [All of them](model/actors/README.md#any-network) find no violation, and `.ci/long actor-any-network` repeats them:
+n0 already leads term 1, and no client sends a command unless a line says so. The default check has the scenarios that are named above. [All of them](model/actors/README.md#any-network) find no violation, and `.ci/long actor-any-network` repeats them:
 
 - Each of the 25 changes of voters among up to three servers, with two terms, and two leaders that send entries.
 - Three terms with three voters, or two terms with four. With four terms, only the first leader sends entries.
-- A lease, with two terms. The clocks stop after one election timeout, so **a server that restarts after a vote cannot vote again in that term**. It meets one change of voters.
-- One further feature at a time, with two terms: handovers, snapshots, a command, lost disks, slow disks, or followers that believe their leader to be gone. At most two messages wait for one slow write.
+- A lease, with two terms. The clocks stop after one election timeout, so **only the first leader's lease expires, and a server that restarts after the first tick never votes again**. The lease meets one change of voters.
+- One further feature at a time, with two terms: handovers, snapshots, a command, lost disks, slow disks, or followers that believe their leader to be gone. A server loses its disk at most once, and at most two messages wait for one slow write.
 
 None of these scenarios has five servers or a read by Read-Index. With one message on each link, [a second symbolic search](model/actors/README.md#everything-at-once) lets three voters become five, and lets each change meet a lease. `.ci/long actor-symbolic` repeats that.
 
 Both searches use no fingerprints and no canonical names, but their servers forget old times. They trust their own code, their table of the actors' steps, a summary of what the bounds compare across servers,
-and a list of what each property reads. They do not trust the guess that an old message is like another: each state of its receiver must confirm that.
+and a list of what each property reads. They do not trust the guess that an old message is like another: each state in which it applies must confirm it.
 Tests compare both with plain searches in small scenarios, and a plain replay confirms each counterexample.
 ";
 

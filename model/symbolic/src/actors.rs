@@ -187,6 +187,10 @@ impl<A: Actor<Msg: Ord, Timer: Ord>, C, G: Guide<A>> Actors for Guided<'_, A, C,
         let mut merges = Vec::new();
         for merge in self.guide.merges(self.table.message(message)) {
             let mut needs = vec![0; self.model.actors.len()];
+            if merge.needs.iter().any(|(server, _)| *server >= needs.len()) {
+                continue;
+            }
+
             for (server, milestones) in merge.needs {
                 needs[server] |= milestones;
             }

@@ -106,7 +106,8 @@ pub trait Guide<A: Actor> {
     }
 
     /// What may stand for this message on [any network](AnyNetwork). The last merge whose milestones are
-    /// reached counts. A wrong one costs only time. Stand-ins are merged too, and must not be endless.
+    /// reached counts. A wrong one never changes a verdict, but can keep the search from ending.
+    /// Stand-ins are merged too, and must not be endless.
     fn merges(&self, _message: &Envelope<A::Msg>) -> Vec<Merge<A::Msg>> {
         Vec::new()
     }

@@ -1,4 +1,4 @@
-//! Tests each merge of the guide on each state that the search has reached.
+//! Tests each merge of the guide on each state in which it applies.
 //!
 //! A merge is right if its receiver reacts to the message as to the stand-in, in each state in which all
 //! servers can have the merge's milestones. The replies need only be alike, because their own merges are

@@ -16,6 +16,7 @@
 //!
 //! These steps are exact. The guide may also guess that old messages have become alike (`messages.rs`).
 //! `confirm.rs` tests each such [`Merge`] at the end. If one is wrong, the search begins again without it.
+//! If no state decides a condition that reads a message, the search begins again without any merge.
 
 mod closure;
 mod combinations;
@@ -47,7 +48,7 @@ use settle::Settler;
 /// The search judges its classes in batches, which grow to this size. Small ones find a near goal at once.
 const LARGEST_BATCH: usize = 8_192;
 
-/// The conditions see a closure once it has four times as many states, and again whenever it has grown so.
+/// The room for a closure grows fourfold at the start, and after each closure that it has cut.
 const FIRST_ROOM: u32 = 256;
 
 /// One item for each server, or the messages of one step.
@@ -80,7 +81,8 @@ enum End {
 
 impl AnyNetwork<'_> {
     /// Visits every combination of servers that the model can reach, unless a goal or the caller ends the
-    /// search. The outcome's `states` are these combinations.
+    /// search. The outcome's `states` are these combinations. Only a complete search has confirmed its
+    /// merges, so another one's count is an estimate.
     ///
     /// # Errors
     /// If the search cannot follow every step of the model, or the guide is wrong about the boundary.
@@ -201,8 +203,10 @@ impl<'a> Attempt<'a> {
             {
                 batch.push(class);
 
-                // Its states may be endless because one of them is wrong.
-                if self.explorer.class(class).is_cut() {
+                // Its states may be endless, because it or its parent has a wrong one.
+                let (found, origin) = &self.explorer.classes[class as usize];
+                if found.is_cut() {
+                    batch.extend(origin.map(|it| it.parent));
                     break;
                 }
             }

@@ -77,15 +77,17 @@ impl Ways {
 
             let settler = &mut explorer.settler;
             for (server, options) in closures {
+                let summary = settler.common(options.states).summary;
                 for news in &options.free {
-                    ways.send(&mut settler.moves, server, news, &settler.lists[options.states])?;
+                    ways.send(&mut settler.moves, server, news, summary)?;
                 }
             }
 
             let Some(origin) = origins.pop() else { return Ok(ways) };
             let (class, _) = &explorer.classes[origin.parent as usize];
             let (news, seeds) = &class.servers[origin.server].branches[origin.branch];
-            ways.send(&mut settler.moves, origin.server, news, &settler.lists[*seeds])?;
+            let summary = settler.common(*seeds).summary;
+            ways.send(&mut settler.moves, origin.server, news, summary)?;
 
             draft =
                 settler.after(class, origin.server, origin.branch).expect("it has made a class");
@@ -93,13 +95,13 @@ impl Ways {
         }
     }
 
-    /// Lets the server send these messages, in a step that ends in one of the `targets`.
+    /// Lets the server send these messages, in any step that ends with this summary.
     fn send(
         &mut self,
         moves: &mut Moves,
         server: usize,
         messages: &[u32],
-        targets: &[u32],
+        summary: u32,
     ) -> Result<(), Error> {
         let missing = messages.iter().filter(|it| !self.network.contains(it));
         let news = Few::from_iter(missing.copied());
@@ -109,7 +111,7 @@ impl Ways {
 
         let mut ends = HashMap::default();
         for hop in self.spread(moves, server)? {
-            let is_wanted = targets.binary_search(&hop.step.after).is_ok()
+            let is_wanted = moves.locals[hop.step.after as usize].summary == summary
                 && moves.news(hop.step.burst, &self.network, &self.milestones) == news;
             if is_wanted && !ends.contains_key(&hop.step.after) {
                 ends.insert(hop.step.after, Some(self.hops.len()));

@@ -251,6 +251,38 @@ fn a_violation_within_an_endless_closure_gets_its_run() {
 }
 
 #[test]
+fn a_class_is_judged_although_one_of_its_branches_leads_to_endless_states() {
+    /// Each of the first three numbers has a summary of its own.
+    struct Steps;
+
+    impl Guide<Counter> for Steps {
+        type Summary = u64;
+        type Outline = ();
+
+        fn allows(&self, _: &[&u64]) -> bool {
+            true
+        }
+
+        fn summary(&self, number: &u64) -> u64 {
+            2.min(*number)
+        }
+
+        fn outline(&self, _: &u64) {}
+    }
+
+    let model = counting(false).property(Always, "NotOne", |_, state| *state.actor_states[0] != 1);
+    let reports = Cell::new(0);
+    let progress = |_| match reports.replace(reports.get() + 1) {
+        0..100 => ControlFlow::Continue(()),
+        _ => ControlFlow::Break(()),
+    };
+
+    let questions = [Question { property: 1, reads: Reads::Servers, is_goal: true }];
+    let outcome = AnyNetwork { questions: &questions, progress: &progress }.run(&model, &Steps);
+    assert!(outcome.is_ok_and(|it| it.run.is_some()));
+}
+
+#[test]
 fn the_caller_can_end_an_endless_closure_and_endless_classes() {
     for model in [false, true].map(counting) {
         let reports = Cell::new(0);

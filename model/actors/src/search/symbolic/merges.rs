@@ -1,7 +1,7 @@
 //! Guesses which old messages have become alike, for the search on any network.
 //!
-//! Nothing here is trusted. The search tests each guess on every state of the receiver, and begins again
-//! without the wrong ones. So a bug in the protocol, or in this file, only costs time.
+//! Nothing here is trusted. The search tests each guess on each state in which it applies, and begins
+//! again without the wrong ones. So a wrong guess costs time and memory, but changes no verdict.
 
 use quorate_spec::{
     AppendOutcome, Body, Entries, EntryId, Index, Instant, Message, RoleName, Stamp, Term,
