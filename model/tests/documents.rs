@@ -256,7 +256,7 @@ fn every_command_prints_what_its_document_shows() {
 #[test]
 fn each_main_claim_is_broken_by_its_command() {
     let page = std::fs::read_to_string(root().join("CLAIMS.md")).expect("the file exists");
-    let (first, _) = page.split_once("### Everything at once").expect("it is a heading");
+    let (first, _) = page.split_once("### Any network").expect("it is a heading");
     let rows = Vec::from_iter(first.split("\n\n**").skip(1));
     let claims = ["ElectionSafety", "QuorumIntersection", "LeaseExclusive", "NonDisruption"];
     assert_eq!(rows.len(), claims.len());
