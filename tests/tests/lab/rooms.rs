@@ -149,6 +149,9 @@ async fn the_pages_fit_every_width() {
 async fn axe_finds_nothing() {
     let Some(axe) = axe() else { return };
     let Some(page) = Lab::open().await else { return };
+    // The program refuses this scene, whose page must be accessible too.
+    page.allow_in_console("/run?scene=nowhere").await;
+
     for (width, scheme) in [(390, "dark"), (1440, "light"), (1440, "dark"), (390, "light")] {
         page.size(width, 900).await;
         page.prefer("prefers-color-scheme", scheme).await;

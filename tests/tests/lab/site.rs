@@ -129,10 +129,12 @@ async fn without_their_engine_the_pages_say_so_and_keep_their_other_rooms() {
     page.press(Key::Left + "").await;
     assert_eq!(page.evaluate("document.getElementById('result').hidden").await, true);
     assert_eq!(page.complaints().await, Vec::<String>::new());
+    page.allow_in_console("/quorate-lab.wasm").await;
     page.follow("#scene=storm").await;
     page.says("quorate-lab.wasm is missing").await;
 
     // A browser loads no modules from a folder.
+    page.allow_in_console("file://").await;
     page.go(&format!("file://{}/index.html", site.path().display())).await;
     page.until("document.body.innerText.includes('It needs JavaScript, and a web server')").await;
     page.close().await;
