@@ -222,7 +222,8 @@ fn a_part_in_der_or_in_bare_base64_is_refused_wherever_it_stands() {
 #[test]
 fn the_description_of_a_list_is_refused_without_its_block() {
     let authority = Authority::new();
-    let (root, list) = (authority.root_pem(), authority.list(&[2], 4000));
+    let root = authority.root_pem();
+    let list = authority.list(&[2], 4000);
     let (chain, key) = authority.pem(1, 4000);
     let text = "Certificate Revocation List (CRL):\nRevoked Certificates:\n    Serial Number: 02\n";
 

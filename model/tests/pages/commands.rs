@@ -87,7 +87,7 @@ fn shown_commands() -> BTreeSet<String> {
     commands.into_iter().map(filled).collect()
 }
 
-/// Takes a step on whichever page is open, and waits for its result.
+/// Takes a step on the open page, and waits for the result.
 async fn take_a_step(page: &Page) {
     let has = |id: &str| format!("document.getElementById('{id}')?.checkVisibility() === true");
     let click = |selector: &str| format!("document.querySelector({selector:?}).click()");

@@ -23,7 +23,7 @@ pub(super) struct Options {
     pub(super) is_cut: bool,
 }
 
-/// What is true of all states in a list.
+/// The summary, the milestones and the lowest rank of a list of states.
 #[derive(Clone, Copy)]
 pub(super) struct Common {
     pub(super) summary: u32,
@@ -61,7 +61,7 @@ pub(super) struct Draft {
     unsettled: u64,
 }
 
-/// Is told of each closure that a draft takes, with its server.
+/// [`Settler::settle`] calls this with each server that it closes, and with that server's options.
 pub(super) type Witness<'a> = &'a mut dyn FnMut(usize, &Rc<Options>);
 
 pub(super) struct Settler<'a> {

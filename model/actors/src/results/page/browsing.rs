@@ -151,7 +151,7 @@ impl Place {
         self.position.steps().into_iter().filter(|step| self.position.after(step).is_some())
     }
 
-    /// Whether both are the same state of the model, on whichever path.
+    /// Whether both have the same state of the model. Their paths may differ.
     pub(super) fn is_like(&self, other: &Place) -> bool {
         self.fingerprint == other.fingerprint
     }

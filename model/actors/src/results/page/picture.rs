@@ -38,7 +38,8 @@ pub(super) fn outcome(page: &Page, trail: &Trail) -> Vec<String> {
 /// `width` is the room for the diagram, in pixels.
 pub(super) fn picture(page: &Page, trail: &Trail, width: usize) -> String {
     let Trail { goal, places, steps, .. } = trail;
-    let (goal, last) = (*goal, &*trail.last().position);
+    let goal = *goal;
+    let last = &*trail.last().position;
     let actions = steps.iter().map(|step| step.action()).chain([None]);
     let run = Vec::from_iter(places.iter().map(|it| it.position.cluster()).zip(actions));
 

@@ -31,7 +31,7 @@ enum Milestone {
 use Milestone::{CountsNoVotes, Entered, LeadsNoMore, Led, Ticked};
 
 impl Milestone {
-    /// Its own bit, and those of all that it implies. `None` if a word has no room for it.
+    /// The bits of this milestone and of each earlier one of its kind. `None` if 64 bits have no room.
     fn bits(self) -> Option<u64> {
         // Three milestones of each term follow each other in the low bits.
         let (count, first, room) = match self {
@@ -124,7 +124,7 @@ impl Merges<'_> {
             Body::AppendEntriesReply(AppendOutcome::Stale)
             | Body::RequestVoteReply { granted: false }
             | Body::PreVoteReply { granted: false, .. } => {
-                // Each of these only names a term, whoever has sent it.
+                // These replies only tell the receiver a term, so their sender does not matter.
                 let src = Id::from(usize::from(receiver == Id::from(0)));
                 let refusal = self.like(term, Body::RequestVoteReply { granted: false });
                 self.add(&[], Some(Envelope { src, ..refusal }));
