@@ -167,7 +167,7 @@ fn clients_in_node_lose_no_update_under_watch_at_a_planned_change() {
 }
 
 #[test]
-#[ignore = "a stage of .ci/long"]
+#[ignore = "slow: .ci/long clients"]
 fn node_redis_counts_exactly_through_restarts_of_a_proxy_between_the_nodes() {
     let nodes = Sentinels::start("word");
     let writer = LibraryWriter::start("node-redis", "node writer.test.cjs", &nodes, 5);
