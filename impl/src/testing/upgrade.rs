@@ -5,13 +5,14 @@ use std::time::Duration;
 use quorate_spec::{EntryId, Index, Term};
 
 use super::sim::kit::typed::text;
+use crate::machine::comparison::Digest;
 use crate::machine::pending::LONGEST_STAMP;
 use crate::machine::typed::cbor::DecodeProgress;
 use crate::machine::typed::cbor::items::CborItem;
+use crate::machine::typed::digest::{KnownOrders, are_equal, same_values};
 use crate::machine::typed::encoding::{
-    StoredState, decode_answer, decode_command, decode_state, encode_command, encode_state,
+    StoredState, decode_answer, decode_command, encode_command, encode_state,
 };
-use crate::machine::typed::fingerprint::Fingerprint;
 use crate::machine::typed::{State, TypedMachine};
 use crate::machine::{Command, StateMachine};
 
@@ -169,8 +170,6 @@ fn check<Old: State, New: State>(logs: &[UpgradeLog]) -> Result<(), String> {
     }
 
     let drops = !New::DROPPED_FIELDS.is_empty();
-    let differ_in_dropped_fields =
-        |first: &CapturedValue, second: &CapturedValue| drops && first.is_same_for::<New>(second);
     let with_advice = |why| match drops {
         true => format!(
             "{why} To drop a field, first deploy a version in which it has `#[serde(default)]`, and in \
@@ -180,9 +179,9 @@ fn check<Old: State, New: State>(logs: &[UpgradeLog]) -> Result<(), String> {
     };
     let together = runs.iter().try_for_each(|(old, new)| {
         compare_answers::<Old, New>(old, new)?;
-        new.restart_from::<New>(old, NEVER)?;
-        old.restart_from::<Old>(new, &differ_in_dropped_fields).map_err(with_advice)?;
-        new.restart_from::<New>(new, NEVER)
+        new.restart_from::<New>(old, &[])?;
+        old.restart_from::<Old>(new, New::DROPPED_FIELDS).map_err(with_advice)?;
+        new.restart_from::<New>(new, &[])
     });
     if together.is_ok() {
         std::thread::sleep(CLOCK_TICK);
@@ -220,10 +219,6 @@ fn compare_answers<Old: State, New: State>(
     Ok(())
 }
 
-/// Whether two values that differ still count as equal.
-type Tolerance<'a> = &'a dyn Fn(&CapturedValue, &CapturedValue) -> bool;
-const NEVER: Tolerance<'_> = &|_, _| false;
-
 /// One version applies a log from its beginning, as after a restart without a snapshot.
 struct VersionRun<'a> {
     version: &'static str,
@@ -232,6 +227,7 @@ struct VersionRun<'a> {
     answers: Vec<Vec<u8>>,
     /// The value before the first command, and after each command.
     values: Vec<CapturedValue>,
+    orders: KnownOrders,
 }
 
 impl<'a> VersionRun<'a> {
@@ -240,8 +236,14 @@ impl<'a> VersionRun<'a> {
         first_state: &'a [u8],
         commands: &'a [Vec<u8>],
     ) -> Result<Self, String> {
-        let mut run =
-            VersionRun { version, first_state, commands, answers: Vec::new(), values: Vec::new() };
+        let mut run = VersionRun {
+            version,
+            first_state,
+            commands,
+            answers: Vec::new(),
+            values: Vec::new(),
+            orders: KnownOrders::default(),
+        };
         let mut machine = run.begin::<S>()?;
         run.values.push(run.capture(&machine, 0)?);
         for at in 0..commands.len() {
@@ -272,7 +274,7 @@ impl<'a> VersionRun<'a> {
     fn repeat<S: State>(&self) -> Result<(), String> {
         for _ in 0..REPETITIONS {
             if let Some(difference) =
-                self.follow(self.begin::<S>()?, 0, self.commands.len(), NEVER)?
+                self.follow(self.begin::<S>()?, 0, self.commands.len(), &[])?
             {
                 return Err(format!(
                     "The {} version is not deterministic: two nodes differ {difference}. `apply` \
@@ -285,11 +287,11 @@ impl<'a> VersionRun<'a> {
         Ok(())
     }
 
-    /// At each point, a node of this version restores the writer's snapshot, and goes on.
+    /// At each point, a node of this version restores the writer's snapshot, and goes on. The `ignored` fields may differ.
     fn restart_from<S: State>(
         &self,
         writer: &VersionRun<'_>,
-        tolerates: Tolerance<'_>,
+        ignored: &[&str],
     ) -> Result<(), String> {
         let node = if self.version == "old" { "an old node" } else { "a new node" };
         for (at, written) in writer.values.iter().enumerate().take(self.values.len()) {
@@ -300,7 +302,7 @@ impl<'a> VersionRun<'a> {
                 .restore(&mut &written.snapshot[..])
                 .map_err(|why| format!("After it gets {snapshot}, {node} would stop: {why}."))?;
             let end = self.commands.len().min(at + COMMANDS_AFTER_RESTART);
-            if let Some(difference) = self.follow(machine, at, end, tolerates)? {
+            if let Some(difference) = self.follow(machine, at, end, ignored)? {
                 let advice = match self.version == writer.version {
                     true => "A snapshot must hold all that `apply` reads, so skip no such field",
                     false => {
@@ -323,14 +325,14 @@ impl<'a> VersionRun<'a> {
         mut machine: TypedMachine<S>,
         from: usize,
         to: usize,
-        tolerates: Tolerance<'_>,
+        ignored: &[&str],
     ) -> Result<Option<String>, String> {
         for at in from..=to {
             let expected = &self.values[at];
-            // Encoding each value would take much longer than hashing it.
-            if fingerprint(&machine).ordered != expected.fingerprint.ordered {
+            // As between real nodes, another digest is a suspicion, and the snapshots decide.
+            if self.digest(&machine) != expected.digest {
                 let found = self.capture(&machine, at)?;
-                if !expected.is_same::<S>(&found) && !tolerates(expected, &found) {
+                if same_values::<S>(&expected.snapshot, &found.snapshot, ignored) == Ok(false) {
                     return Ok(Some(format!(
                         "{}: {}",
                         self.describe(at),
@@ -379,7 +381,12 @@ impl<'a> VersionRun<'a> {
                 self.describe(at)
             )
         })?;
-        Ok(CapturedValue { snapshot, fingerprint: fingerprint(machine) })
+        Ok(CapturedValue { snapshot, digest: self.digest(machine) })
+    }
+
+    /// `None` for a value that real nodes do not compare either.
+    fn digest<S: State>(&self, machine: &TypedMachine<S>) -> Option<Digest> {
+        machine.blocking_read(|value| self.orders.digest(value).ok())
     }
 
     /// The point after so many commands.
@@ -393,24 +400,10 @@ impl<'a> VersionRun<'a> {
 
 struct CapturedValue {
     snapshot: Vec<u8>,
-    fingerprint: Fingerprint,
+    digest: Option<Digest>,
 }
 
 impl CapturedValue {
-    fn is_same<S: State>(&self, other: &CapturedValue) -> bool {
-        let decoded = || decode_state::<S>(&self.snapshot).map(|state| hash(&state));
-        is_same(self.fingerprint, other.fingerprint, &decoded)
-    }
-
-    /// Whether a program with the type `S` restores both as the same value.
-    fn is_same_for<S: State>(&self, other: &CapturedValue) -> bool {
-        let decoded = |value: &Self| decode_state::<S>(&value.snapshot).map(|state| hash(&state));
-        match (decoded(self), decoded(other)) {
-            (Ok(first), Ok(second)) => is_same(first, second, &|| decoded(self)),
-            _ => false,
-        }
-    }
-
     /// Names the innermost part in which the two values differ.
     fn contrast(&self, other: &CapturedValue) -> String {
         let progress = DecodeProgress::default();
@@ -438,25 +431,6 @@ impl CapturedValue {
 }
 
 fn is_same_answer<S: State>(first: &[u8], second: &[u8]) -> Result<bool, String> {
-    let decoded = |bytes| decode_answer::<S>(bytes).map(|answer| hash(&answer));
-    Ok(is_same(decoded(first)?, decoded(second)?, &|| decoded(first)))
-}
-
-/// The order of a list counts, unless decoding changes that order: then the list is some kind of hash set.
-fn is_same(
-    first: Fingerprint,
-    second: Fingerprint,
-    decode_first: &dyn Fn() -> Result<Fingerprint, String>,
-) -> bool {
-    let changes_order = |_| decode_first().is_ok_and(|again| again.ordered != first.ordered);
-    first.ordered == second.ordered
-        || (first.unordered == second.unordered && (0..REPETITIONS).any(changes_order))
-}
-
-fn fingerprint<S: State>(machine: &TypedMachine<S>) -> Fingerprint {
-    machine.blocking_read(hash)
-}
-
-fn hash<T: serde::Serialize>(value: &T) -> Fingerprint {
-    Fingerprint::of(value, &DecodeProgress::default()).unwrap_or_default()
+    let answers = [decode_answer::<S>(first)?, decode_answer::<S>(second)?];
+    Ok(first == second || are_equal(&answers[0], &answers[1]) != Ok(false))
 }

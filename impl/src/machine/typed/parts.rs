@@ -10,9 +10,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_spec::EntryId;
 
 use super::cbor::DecodeProgress;
-use super::digest::digest_of;
 use super::digest_costs::DigestCosts;
-use super::fingerprint::Fingerprint;
 use super::restore::restore_state;
 use super::{SharedValue, State, encoding};
 use crate::machine::comparison::Digest;
@@ -117,11 +115,10 @@ impl TypedParts {
         Arc::clone(&self.value.flags().snapshot_has_failed)
     }
 
-    /// A hash of the value that ignores the order of its hash maps and hash sets. `None` if it has neither.
+    /// A hash of the value that ignores the order of its maps and sets.
     pub(crate) fn hash_map_digest(&self) -> Option<u64> {
         // The caller's thread may lack the stack for a deep value.
-        let fingerprint = off_runtime(|| self.value.fingerprint())?;
-        if fingerprint.has_hash_order { Some(fingerprint.ordered) } else { None }
+        off_runtime(|| Arc::clone(&self.value).digest()()).ok().map(|digest| digest.order)
     }
 }
 
@@ -131,7 +128,6 @@ pub(super) trait AnyValue: Any + Send + Sync {
     fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String>;
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter;
     fn digest(self: Arc<Self>) -> ValueDigest;
-    fn fingerprint(&self) -> Option<Fingerprint>;
 }
 
 impl<S: State> AnyValue for SharedValue<S> {
@@ -170,19 +166,14 @@ impl<S: State> AnyValue for SharedValue<S> {
     fn digest(self: Arc<Self>) -> ValueDigest {
         let costs = &self.flags.digest_costs;
         if costs.favour_hash_in_place() {
-            let hash = || self.value.blocking_read(|value| digest_of(&value.state));
+            let hash = || self.value.blocking_read(|value| self.orders.digest(&value.state));
             // A panic must not end the state machine's thread.
             let digest = costs.measure_hash(|| catch_unwind(AssertUnwindSafe(hash)));
             return Box::new(|| digest.unwrap_or_else(|panic| resume_unwind(panic)));
         }
 
         let state = costs.measure_clone(|| self.value.blocking_read(|value| value.state.clone()));
-        Box::new(move || self.flags.digest_costs.measure_hash(|| digest_of(&state)))
-    }
-
-    fn fingerprint(&self) -> Option<Fingerprint> {
-        self.value
-            .blocking_read(|value| Fingerprint::of(&value.state, &DecodeProgress::default()).ok())
+        Box::new(move || self.flags.digest_costs.measure_hash(|| self.orders.digest(&state)))
     }
 }
 

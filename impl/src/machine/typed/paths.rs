@@ -28,6 +28,34 @@ pub(super) fn is_declared(path: &[PathStep<'_>], declared: &[&str]) -> bool {
     })
 }
 
+/// The bytes of the item at `path`, without its declared fields.
+pub(super) fn without_declared<'a>(
+    item: CborItem<'a>,
+    path: &mut Vec<PathStep<'a>>,
+    declared: &[&str],
+) -> Vec<u8> {
+    let is_below_all = declared.iter().all(|pattern| pattern.split('.').count() <= path.len());
+    if is_below_all || !(item.is_map() || item.is_list()) {
+        return item.bytes.to_vec();
+    }
+
+    let progress = DecodeProgress::pausing();
+    let entries =
+        item.entries(&progress).map(|(key, value)| (PathStep::Key(key), key.bytes, value));
+    let elements = (0..).zip(item.elements(&progress));
+    let elements = elements.map(|(at, element)| (PathStep::Position(at), &[][..], element));
+
+    let mut kept = Vec::new();
+    for (step, key, value) in entries.chain(elements) {
+        path.push(step);
+        if !is_declared(path, declared) {
+            kept.push([key, &without_declared(value, path, declared)].concat());
+        }
+        path.pop();
+    }
+    item.with_parts(&kept)
+}
+
 /// Like [`is_declared`], for a path of `serde_ignored`. Such a path lacks the variants, so only one name is compared.
 pub(super) fn may_be_declared(path: &str, declared: &[&str]) -> bool {
     let mut names = declared.iter().filter_map(|it| it.rsplit('.').find(|step| *step != ANY));

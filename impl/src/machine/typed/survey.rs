@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 
 use super::cbor::DecodeProgress;
-use super::cbor::writer::{Collection, MemorySpan, TokenSink, emit};
+use super::cbor::writer::{Collection, TokenSink, emit};
 use super::stack::levels_of_this_thread;
 
 /// Every text in here is a part of the program, so a message may quote it.
@@ -15,7 +15,7 @@ pub(super) struct TypeSurvey {
     /// Lacks the fields of a struct with `flatten`, which serde shows like the keys of a map.
     names: HashSet<&'static [u8]>,
     /// A type such as `Arc<Mutex<_>>`, through which a clone changes with its original.
-    pub(super) shared_cell: Option<&'static str>,
+    shared_cell: Option<&'static str>,
 }
 
 impl TypeSurvey {
@@ -26,6 +26,15 @@ impl TypeSurvey {
         // A type need not have a readable form.
         let _ = catch_unwind(AssertUnwindSafe(|| emit(value, &mut sink, levels_of_this_thread())));
         sink.found
+    }
+
+    /// A snapshot and a digest read a clone of the value, while the node applies further commands.
+    pub(super) fn check_unshared(&self) -> Result<(), String> {
+        let Some(cell) = self.shared_cell else { return Ok(()) };
+        Err(format!(
+            "later commands would change its clone through `{cell}`. Keep the content in the state \
+             itself, or in a plain `Arc` that you change with `Arc::make_mut`"
+        ))
     }
 
     pub(super) fn has_name(&self, name: &[u8]) -> bool {
@@ -65,7 +74,7 @@ impl TokenSink for Surveyor<'_, '_> {
         }
     }
 
-    fn value(&mut self, type_name: &'static str, _: MemorySpan) {
+    fn value(&mut self, type_name: &'static str) {
         if self.is_new(type_name) && has_shared_cell(type_name) {
             self.found.shared_cell.get_or_insert(type_name);
         }

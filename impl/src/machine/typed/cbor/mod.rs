@@ -5,8 +5,9 @@
 //! this folder has a writer and a reader for the other.
 
 pub(super) mod error_text;
+mod filler;
 pub(crate) mod items;
-mod reader;
+pub(super) mod reader;
 pub(super) mod writer;
 
 use std::cell::{Cell, RefCell};
@@ -15,6 +16,8 @@ use std::io::{self, Read, Write};
 use ciborium::de::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::runtime::background::pause;
 
 /// The levels of lists and maps that a value can have. ciborium's decoder has the same limit.
 pub(super) const DEEPEST: usize = 256;
@@ -82,7 +85,7 @@ impl CborForm {
     ) -> Result<Decoded<T>, String> {
         let (value, length) = match self {
             CborForm::Compact => read_compact(bytes, progress)?,
-            CborForm::Readable => reader::read(bytes, progress)?,
+            CborForm::Readable => reader::read(bytes, None, progress)?,
         };
         Ok(Decoded { value, length, unknown_fields: Vec::new() })
     }
@@ -170,6 +173,7 @@ pub(super) fn last_step(path: &str) -> &str {
 #[derive(Default)]
 pub(crate) struct DecodeProgress<'a> {
     snapshot: Option<RefCell<&'a mut dyn Read>>,
+    pauses: bool,
     steps: Cell<u32>,
 }
 
@@ -177,16 +181,26 @@ impl<'a> DecodeProgress<'a> {
     const STEPS_PER_CALL: u32 = 32;
 
     pub(super) fn of(snapshot: &'a mut dyn Read) -> Self {
-        DecodeProgress { snapshot: Some(RefCell::new(snapshot)), steps: Cell::new(0) }
+        DecodeProgress { snapshot: Some(RefCell::new(snapshot)), ..DecodeProgress::default() }
+    }
+
+    /// For work that leaves most of its processor to the clients.
+    pub(super) fn pausing() -> Self {
+        DecodeProgress { pauses: true, ..DecodeProgress::default() }
     }
 
     #[inline]
     pub(super) fn step(&self) {
-        let Some(snapshot) = &self.snapshot else { return };
+        if self.snapshot.is_none() && !self.pauses {
+            return;
+        }
+
         self.steps.set((self.steps.get() + 1) % Self::STEPS_PER_CALL);
-        if self.steps.get() == 0 {
+        match &self.snapshot {
+            _ if self.steps.get() != 0 => {}
             // All bytes were read before.
-            let _ = snapshot.borrow_mut().read(&mut []);
+            Some(snapshot) => drop(snapshot.borrow_mut().read(&mut [])),
+            None => pause(),
         }
     }
 }

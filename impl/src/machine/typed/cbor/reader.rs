@@ -11,6 +11,7 @@ use serde::de::{
 use serde::{Deserialize, forward_to_deserialize_any};
 use thiserror::Error;
 
+use super::filler::Filler;
 use super::items::{
     BYTES, CLOSE, CborItem, FALSE, ItemHead, NEGATIVE, NULL, OPEN_LIST, OPEN_MAP, TEXT, TRUE,
     UNSIGNED,
@@ -20,12 +21,19 @@ use super::{DEEPEST, DecodeProgress, TOO_DEEP, TOO_SHORT, error_text};
 /// `serde_json::value::RawValue` writes a struct of this name, and reads it as a newtype.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 
+/// Gets the name and the fields of each struct or enum that a type asks for. It may name a field that the bytes lack,
+/// and the type then gets a [`Filler`] for that field.
+pub(in super::super) type AddField<'a> =
+    &'a dyn Fn(&'static str, &'static [&'static str]) -> Option<&'static str>;
+
 /// The first value, and the number of its bytes.
-pub(super) fn read<T: DeserializeOwned>(
+pub(in super::super) fn read<T: DeserializeOwned>(
     bytes: &[u8],
+    add_field: Option<AddField<'_>>,
     progress: &DecodeProgress<'_>,
 ) -> Result<(T, usize), String> {
-    let mut reader = ValueReader { rest: bytes, depth: 0, progress };
+    let mut reader =
+        ValueReader { rest: bytes, depth: 0, progress, add_field, added: None, last_enum: "" };
     let ReadError { why, is_own, within } = match T::deserialize(&mut reader) {
         Ok(value) => return Ok((value, bytes.len() - reader.rest.len())),
         Err(error) => error,
@@ -40,7 +48,7 @@ pub(super) fn read<T: DeserializeOwned>(
 
 #[derive(Debug, Error)]
 #[error("{why}")]
-struct ReadError {
+pub(super) struct ReadError {
     why: String,
     /// This reader has written the text, so it has no data.
     is_own: bool,
@@ -90,6 +98,10 @@ struct ValueReader<'de, 'a, 'b> {
     rest: &'de [u8],
     depth: usize,
     progress: &'a DecodeProgress<'b>,
+    add_field: Option<AddField<'a>>,
+    /// The field whose key and value come before the stored ones.
+    added: Option<&'static str>,
+    last_enum: &'static str,
 }
 
 impl<'de> ValueReader<'de, '_, '_> {
@@ -171,7 +183,21 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de, '_, '_> {
 
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string
-        unit unit_struct seq tuple tuple_struct map struct
+        unit unit_struct seq tuple tuple_struct map
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Read<V::Value> {
+        if let Some(add_field) = self.add_field
+            && self.is_at(OPEN_MAP)
+        {
+            self.added = add_field(name, fields);
+        }
+        self.deserialize_any(visitor)
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -224,7 +250,13 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de, '_, '_> {
         }
     }
 
-    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Read<V::Value> {
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: &[&str],
+        visitor: V,
+    ) -> Read<V::Value> {
+        self.last_enum = name;
         match self.token()? {
             Token::Text(variant) => visitor.visit_enum(variant.into_deserializer()),
             Token::Map => {
@@ -255,11 +287,17 @@ impl<'de> MapAccess<'de> for ValueReader<'de, '_, '_> {
     type Error = ReadError;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
-        self.next_part(seed)
+        match self.added {
+            Some(name) => seed.deserialize(name.into_deserializer()).map(Some),
+            None => self.next_part(seed),
+        }
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
-        self.part(seed)
+        match self.added.take() {
+            Some(_) => seed.deserialize(Filler::default()),
+            None => self.part(seed),
+        }
     }
 }
 
@@ -287,7 +325,12 @@ impl<'de> VariantAccess<'de> for &mut ValueReader<'de, '_, '_> {
         self.deserialize_any(visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, _: &[&str], visitor: V) -> Read<V::Value> {
-        self.deserialize_any(visitor)
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Read<V::Value> {
+        let name = self.last_enum;
+        self.deserialize_struct(name, fields, visitor)
     }
 }
