@@ -14,6 +14,8 @@ mod sessions;
 mod snapshot_rests;
 mod stamps;
 mod typed;
+mod typed_losses;
+mod typed_orders;
 mod upgrades;
 mod uuid_keys;
 mod waiting;

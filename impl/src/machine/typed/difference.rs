@@ -21,7 +21,7 @@ const PLACES_PER_MAP: u64 = 32;
 #[derive(Clone, Copy)]
 pub(super) enum PartKind<'a> {
     /// The key of the part's item in `map`. `shape` is the same for maps that have the same keys.
-    Key { key: CborItem<'a>, map: CborItem<'a>, shape: u64 },
+    Key { key: CborItem<'a>, map: CborItem<'a>, map_place: u64, shape: u64 },
     /// The item contains no other.
     Scalar,
     /// The item is a list that has at least so many elements.
@@ -124,12 +124,13 @@ impl<'a> PartWalk<'a, '_, '_> {
             context = context.wrapping_add(self.context_of_value(key.digest, value));
         }
 
+        let map_place = scope.place;
         for (position, (key, value)) in (0..).zip(map.entries(self.progress)) {
-            let place = mix(scope.place, PLACES_PER_MAP.min(position));
+            let place = mix(map_place, PLACES_PER_MAP.min(position));
             let scope = Scope { place, context, ..scope };
 
             self.path.push(PathStep::Key(key));
-            self.report(PartKind::Key { key, map, shape }, value, scope);
+            self.report(PartKind::Key { key, map, map_place, shape }, value, scope);
             if key.is_map() || key.is_list() {
                 self.walk(key, scope);
             }

@@ -9,9 +9,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::cbor::items::{CLOSE, CborItem, OPEN_LIST, OPEN_MAP, mix, scalar_digest, with_head};
+use super::cbor::items::{CLOSE, OPEN_LIST, OPEN_MAP, mix, scalar_digest, with_head};
 use super::cbor::writer::{Collection, Place, TokenSink, emit};
 use super::cbor::{CborForm, DEEPEST, DecodeProgress};
+use super::fingerprint::unordered_digest;
 use super::stack::can_decode_here;
 use crate::runtime::host::off_runtime;
 
@@ -41,7 +42,7 @@ pub(super) fn echo<T: Serialize + DeserializeOwned>(
     place: Place,
     extent: Extent,
 ) -> Echo {
-    let Some((bytes, sent)) = Repeater::write(value, place, TIMES, extent) else {
+    let Some((bytes, sent @ 1..)) = Repeater::write(value, place, TIMES, extent) else {
         return Echo::Refused;
     };
 
@@ -65,18 +66,25 @@ struct Repeater {
     extent: Extent,
     bytes: Vec<u8>,
     open: Vec<OpenCollection>,
-    /// The sum of a hash for each repeated list, in which the order counts.
+    /// A hash without any order for each part of the open collections.
+    parts: Vec<u64>,
+    /// The sum of a hash for each repeated list, in which the order of the elements counts.
     lists: u64,
 }
 
 struct OpenCollection {
     collection: Collection,
-    start: usize,
+    start: Position,
+    /// The end of the last entry that stays in a sample.
+    kept: Position,
+}
+
+/// The lengths of a [`Repeater`]'s bytes and parts, and its sum of lists.
+#[derive(Clone, Copy)]
+struct Position {
+    bytes: usize,
     parts: usize,
-    /// [`Repeater::lists`] at the start of this collection.
-    lists_before: u64,
-    /// The number of bytes and the sum of the lists after the last entry that stays in a sample.
-    kept: (usize, u64),
+    lists: u64,
 }
 
 impl Repeater {
@@ -86,40 +94,34 @@ impl Repeater {
         times: usize,
         extent: Extent,
     ) -> Option<(Vec<u8>, u64)> {
-        let mut sink = Repeater { place, times, extent, bytes: vec![], open: vec![], lists: 0 };
+        let (bytes, open, parts) = Default::default();
+        let mut sink = Repeater { place, times, extent, bytes, open, parts, lists: 0 };
         emit(value, &mut sink, DEEPEST).ok()?;
         Some((sink.bytes, sink.lists))
     }
 
-    fn end_part(&mut self) {
-        let Some(outer) = self.open.last_mut() else { return };
-        outer.parts += 1;
-        if outer.collection.is_map && outer.parts % 2 == 1 {
+    fn position(&self) -> Position {
+        Position { bytes: self.bytes.len(), parts: self.parts.len(), lists: self.lists }
+    }
+
+    fn end_part(&mut self, hash: u64) {
+        self.parts.push(hash);
+        let now = self.position();
+        let Some(OpenCollection { collection, start, kept }) = self.open.last_mut() else { return };
+        let parts = now.parts - start.parts;
+        if collection.is_map && parts % 2 == 1 {
             return;
         }
 
-        let is_needed = self.extent == Extent::All || outer.collection.has_fields;
-        let has_first_list = outer.kept.1 == outer.lists_before && self.lists != outer.lists_before;
-        if is_needed || has_first_list || outer.parts <= SAMPLED_PARTS {
-            outer.kept = (self.bytes.len(), self.lists);
+        let is_needed = self.extent == Extent::All || collection.has_fields;
+        let has_first_list = kept.lists == start.lists && now.lists != start.lists;
+        if is_needed || has_first_list || parts <= SAMPLED_PARTS {
+            *kept = now;
         } else {
-            self.bytes.truncate(outer.kept.0);
-            self.lists = outer.kept.1;
+            self.bytes.truncate(kept.bytes);
+            self.parts.truncate(kept.parts);
+            self.lists = kept.lists;
         }
-    }
-
-    /// Repeats and closes the list that begins at `start`.
-    fn repeat_list(&mut self, start: usize) {
-        let elements = start + 1..self.bytes.len();
-        for _ in 1..self.times {
-            self.bytes.extend_from_within(elements.clone());
-        }
-        self.bytes.push(CLOSE);
-
-        let progress = DecodeProgress::default();
-        let list = CborItem::first(&self.bytes[start..], &progress);
-        let elements = list.into_iter().flat_map(|list| list.elements(&progress));
-        self.lists = self.lists.wrapping_add(elements.fold(0, |hash, it| mix(hash, it.digest)));
     }
 }
 
@@ -127,41 +129,50 @@ impl TokenSink for Repeater {
     fn scalar(&mut self, head: &[u8], body: &[u8]) {
         self.bytes.extend_from_slice(head);
         self.bytes.extend_from_slice(body);
-        self.end_part();
+        self.end_part(scalar_digest(head, body));
     }
 
     fn string(&mut self, place: Place, head: &[u8], body: &[u8]) {
-        if place != self.place || body.len() < 2 {
-            return self.scalar(head, body);
-        }
+        let is_repeated = place == self.place && body.len() > 1;
+        let times = if is_repeated { self.times } else { 1 };
+        let length = (times * body.len()) as u64;
+        with_head(head[0] >> 5, length, |head| self.bytes.extend_from_slice(head));
 
-        let body = body.repeat(self.times);
-        self.lists = self.lists.wrapping_add(scalar_digest(&[], &body));
-        with_head(head[0] >> 5, body.len() as u64, |head| self.scalar(head, &body));
+        let start = self.bytes.len();
+        for _ in 0..times {
+            self.bytes.extend_from_slice(body);
+        }
+        if is_repeated {
+            self.lists = self.lists.wrapping_add(scalar_digest(&[], &self.bytes[start..]));
+        }
+        self.end_part(unordered_digest(body));
     }
 
     fn open(&mut self, collection: Collection) {
-        let start = self.bytes.len();
         self.bytes.push(if collection.is_map { OPEN_MAP } else { OPEN_LIST });
-
-        let kept = (self.bytes.len(), self.lists);
-        self.open.push(OpenCollection {
-            collection,
-            start,
-            parts: 0,
-            lists_before: self.lists,
-            kept,
-        });
+        let start = self.position();
+        self.open.push(OpenCollection { collection, start, kept: start });
     }
 
     fn close(&mut self) {
-        let Some(list) = self.open.pop() else { return };
-        let is_innermost = self.lists == list.lists_before;
-        if list.collection.place == self.place && list.parts > 1 && is_innermost {
-            self.repeat_list(list.start);
-        } else {
-            self.bytes.push(CLOSE);
+        let Some(OpenCollection { collection, start, .. }) = self.open.pop() else { return };
+        let parts = self.parts.split_off(start.parts);
+        let elements = start.bytes..self.bytes.len();
+
+        let is_innermost = self.lists == start.lists;
+        if collection.place == self.place && parts.len() > 1 && is_innermost {
+            for _ in 1..self.times {
+                self.bytes.extend_from_within(elements.clone());
+            }
+            self.lists = self.lists.wrapping_add(chain(&parts.repeat(self.times)));
         }
-        self.end_part();
+        self.bytes.push(CLOSE);
+
+        let entries = parts.chunks(if collection.is_map { 2 } else { 1 });
+        self.end_part(entries.map(chain).fold(0, u64::wrapping_add));
     }
+}
+
+fn chain(hashes: &[u64]) -> u64 {
+    hashes.iter().copied().fold(0, mix)
 }

@@ -3,7 +3,10 @@
 //! Such a field is its default after decoding, so no comparison of bytes shows the loss. But a type names its fields to
 //! the decoder. So the type gets a content for each field that it has not written, and must then write something else.
 
+use std::any::type_name;
 use std::cell::RefCell;
+use std::collections::HashSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::Serialize;
@@ -16,6 +19,14 @@ use super::fingerprint::Fingerprint;
 
 /// The name of a struct or an enum, and that of its field.
 type FieldName = (&'static str, &'static str);
+
+/// A thread remembers so many kinds of commands.
+const MOST_ACCEPTED: usize = 4_096;
+
+thread_local! {
+    /// The hashes of the types and written fields that have passed, so that most writes need no further decoding.
+    static ACCEPTED: RefCell<HashSet<u64>> = RefCell::default();
+}
 
 pub(super) fn check_all_fields_are_written<T: Serialize + DeserializeOwned>(
     value: &T,
@@ -34,10 +45,25 @@ pub(super) fn check_all_fields_are_written<T: Serialize + DeserializeOwned>(
 fn unwritten_field<T: Serialize + DeserializeOwned>(value: &T) -> Option<FieldName> {
     let mut written = WrittenFields::default();
     emit(value, &mut written, DEEPEST).ok()?;
-    if written.0.is_empty() {
+    let kind = BuildHasherDefault::<DefaultHasher>::new().hash_one((type_name::<T>(), &written.0));
+    if written.0.is_empty() || ACCEPTED.with_borrow(|accepted| accepted.contains(&kind)) {
         return None;
     }
 
+    let found = fill_absent_fields(value, &written);
+    ACCEPTED.with_borrow_mut(|accepted| {
+        if found.is_none() && accepted.len() < MOST_ACCEPTED {
+            accepted.insert(kind);
+        }
+    });
+    found
+}
+
+/// Returns the first field whose content changes nothing in what the type writes.
+fn fill_absent_fields<T: Serialize + DeserializeOwned>(
+    value: &T,
+    written: &WrittenFields,
+) -> Option<FieldName> {
     let progress = DecodeProgress::default();
     let mut bytes = Vec::new();
     CborForm::Readable.write(value, &mut bytes, &progress).ok()?;

@@ -1,6 +1,8 @@
 //! The property of the decoders for typed values. A fuzzer and a seeded test both check it.
 
 #[cfg(test)]
+mod equality;
+#[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
