@@ -35,7 +35,7 @@ const CLOCK_TICK: Duration = Duration::from_secs(1);
 /// first version of a program, pass the same type twice.
 ///
 /// The versions may differ in the new version's [`State::DROPPED_FIELDS`]. If your value takes stamps, use
-/// [`check_upgrade_with_stamps`]. The check ignores the order of a map's entries, even in a map that keeps an order of its own, such as an `IndexMap`.
+/// [`check_upgrade_with_stamps`]. The check compares values as the nodes do, so it ignores the order of every map and set, even of an `IndexMap`.
 ///
 /// ```
 /// use serde::{Deserialize, Serialize};
@@ -59,7 +59,7 @@ const CLOCK_TICK: Duration = Duration::from_secs(1);
 /// ```
 ///
 /// # Panics
-/// If a node would stop, if replicas would differ in their values or their answers, or if `apply` is not
+/// If a node would stop or lose data, if replicas would differ in their values or their answers, or if `apply` is not
 /// deterministic. The message names the command, and what to change.
 #[track_caller]
 pub fn check_upgrade<Old: State, New: State>(
@@ -169,18 +169,20 @@ fn check<Old: State, New: State>(logs: &[UpgradeLog]) -> Result<(), String> {
         runs.push((old, VersionRun::of::<New>("new", &first_state, &log.commands)?));
     }
 
+    // Nodes ignore a dropped field only until the level rises, so that level must be new.
+    let ignored = if New::LEVEL > Old::LEVEL { New::DROPPED_FIELDS } else { &[] };
     let drops = !New::DROPPED_FIELDS.is_empty();
     let with_advice = |why| match drops {
         true => format!(
             "{why} To drop a field, first deploy a version in which it has `#[serde(default)]`, and in \
-             which no answer and no other field depends on it."
+             which no answer and no other field depends on it. The version that drops it must raise `LEVEL`."
         ),
         false => why,
     };
     let together = runs.iter().try_for_each(|(old, new)| {
         compare_answers::<Old, New>(old, new)?;
         new.restart_from::<New>(old, &[])?;
-        old.restart_from::<Old>(new, New::DROPPED_FIELDS).map_err(with_advice)?;
+        old.restart_from::<Old>(new, ignored).map_err(with_advice)?;
         new.restart_from::<New>(new, &[])
     });
     if together.is_ok() {
