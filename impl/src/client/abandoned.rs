@@ -5,7 +5,7 @@
 //! does so after a while. A client that was merely slow begins again (`long_commands.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::Index;
@@ -13,13 +13,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::handle::Handle;
-use super::route::Route;
-use crate::machine::errors::ProposeError;
+use super::shared::SharedParts;
 use crate::machine::sessions;
 use crate::machine::sessions::pieces::{Piece, UnfinishedCommands};
-use crate::runtime::task::panics;
-use crate::telemetry::vitals::VitalsWatch;
 
 /// The time between two looks at the unfinished commands.
 const ROUND: Duration = Duration::from_secs(1);
@@ -28,53 +24,43 @@ const LEAST_PATIENCE: Duration = Duration::from_secs(10);
 /// The most abandoned commands that wait for the task. The leader finds further ones later.
 const QUEUE: usize = 4096;
 
-/// Yields the entry of a command's first piece.
-pub(crate) type FirstPiece = Pin<Box<dyn Future<Output = Result<Index, ProposeError>> + Send>>;
-
-/// Takes the commands that this node's clients have given up.
+/// Takes the commands that this node's clients have given up. Each is named by the entry of its first piece.
 #[derive(Clone, Debug)]
-pub(crate) struct AbandonedCommands(mpsc::Sender<FirstPiece>);
+pub(crate) struct AbandonedCommands {
+    given_up: mpsc::Sender<Index>,
+    /// How long the node waits for a piece or a discard.
+    pub(super) patience: Duration,
+}
 
 impl AbandonedCommands {
-    pub(crate) fn new() -> (AbandonedCommands, mpsc::Receiver<FirstPiece>) {
-        let (sender, receiver) = mpsc::channel(QUEUE);
-        (AbandonedCommands(sender), receiver)
+    /// `forwarding` is how long a forwarded proposal may take.
+    pub(crate) fn new(forwarding: Duration) -> (AbandonedCommands, mpsc::Receiver<Index>) {
+        let (given_up, receiver) = mpsc::channel(QUEUE);
+        let patience = LEAST_PATIENCE.max(forwarding.saturating_mul(2));
+        (AbandonedCommands { given_up, patience }, receiver)
     }
 
-    pub(super) fn add(&self, first: FirstPiece) {
-        let _ = self.0.try_send(first);
+    pub(super) fn add(&self, first: Index) {
+        let _ = self.given_up.try_send(first);
     }
 }
 
 /// Starts the task that discards commands. It ends with the node.
-pub(crate) fn start(handle: &Handle, given_up: mpsc::Receiver<FirstPiece>, forwarding: Duration) {
-    let mut discarder = Discarder {
-        route: handle.route(),
-        vitals: handle.vitals(),
-        unfinished: handle.unfinished.clone(),
-        patience: LEAST_PATIENCE.max(forwarding.saturating_mul(2)),
+pub(crate) fn start(node: &Arc<SharedParts>, given_up: mpsc::Receiver<Index>) {
+    let task = Discarder {
+        node: Arc::clone(node),
+        unfinished: node.unfinished.clone(),
         given_up,
         own: BTreeSet::new(),
         idle: IdleCommands::default(),
     };
-
-    let node = handle.proposer.clone();
-    tokio::spawn(async move {
-        tokio::select! {
-            biased;
-            () = node.closed() => {}
-            () = async { while panics("discarding commands", discarder.run()).await {} } => {}
-        }
-    });
+    node.spawn_until_stopped("discarding commands", task, |task| Box::pin(task.run()));
 }
 
-/// The parts of a [`Handle`] that the task needs. A whole handle would keep the node running.
 struct Discarder {
-    route: Route,
-    vitals: VitalsWatch,
+    node: Arc<SharedParts>,
     unfinished: watch::Receiver<UnfinishedCommands>,
-    patience: Duration,
-    given_up: mpsc::Receiver<FirstPiece>,
+    given_up: mpsc::Receiver<Index>,
     /// The commands of this node's clients that may still have pieces.
     own: BTreeSet<Index>,
     idle: IdleCommands,
@@ -82,7 +68,6 @@ struct Discarder {
 
 impl Discarder {
     async fn run(&mut self) {
-        let mut first_pieces: JoinSet<Option<Index>> = JoinSet::new();
         let mut discards = JoinSet::new();
         let mut next_round = Instant::now() + ROUND;
 
@@ -91,20 +76,15 @@ impl Discarder {
             let due = tokio::select! {
                 biased;
                 Some(_) = discards.join_next() => continue,
-                Some(joined) = first_pieces.join_next() => {
-                    let first = joined.ok().flatten().filter(|it| self.may_have_pieces(*it));
-                    self.own.extend(first);
-                    Vec::from_iter(first)
-                }
                 () = sleep_until(next_round), if has_work => {
                     next_round = Instant::now() + ROUND;
                     // An earlier discard may still be on its way.
                     if discards.is_empty() { self.round() } else { continue }
                 }
                 Some(first) = self.given_up.recv() => {
-                    let patience = self.patience;
-                    first_pieces.spawn(async move { timeout(patience, first).await.ok()?.ok() });
-                    continue;
+                    let first = Some(first).filter(|it| self.may_have_pieces(*it));
+                    self.own.extend(first);
+                    Vec::from_iter(first)
                 }
                 Ok(()) = self.unfinished.changed(), if !has_work => continue,
                 else => return,
@@ -119,33 +99,33 @@ impl Discarder {
     /// The commands that are to be discarded now. A discard that has failed comes again.
     fn round(&mut self) -> Vec<Index> {
         self.own = self.own.iter().copied().filter(|it| self.may_have_pieces(*it)).collect();
-        let vitals = self.vitals.now();
+        let vitals = self.node.vitals.now();
         let unfinished = self.unfinished.borrow().clone();
 
-        if self.route.view.borrow().leader != Some(self.route.id) {
+        if self.node.view.borrow().leader != Some(self.node.id) {
             self.idle = IdleCommands::default();
             return self.own.iter().copied().collect();
         }
 
         self.idle.step(&unfinished, vitals.applied, vitals.last);
-        let idle = self.idle.at_least(self.patience).filter(|it| !self.own.contains(it));
+        let idle =
+            self.idle.at_least(self.node.abandoned.patience).filter(|it| !self.own.contains(it));
         idle.chain(self.own.iter().copied()).collect()
     }
 
     /// A follower may hear of a piece before it has applied that piece.
     fn may_have_pieces(&self, first: Index) -> bool {
-        self.vitals.now().applied < first || self.unfinished.borrow().contains_key(&first)
+        self.node.vitals.now().applied < first || self.unfinished.borrow().contains_key(&first)
     }
 
     fn discard(&self, first: Index) -> impl Future<Output = ()> + use<> {
         let entry =
             sessions::piece(Piece { first: Some(first), offset: 0, is_last: false, bytes: &[] });
-        let route = self.route.clone();
-        let patience = self.patience;
+        let node = Arc::clone(&self.node);
 
         async move {
             // The outcome is an error even if the pieces are gone.
-            let _ = timeout(patience, route.send_to_leader(entry, None)).await;
+            let _ = timeout(node.abandoned.patience, node.send_to_leader(entry, None)).await;
         }
     }
 }

@@ -22,6 +22,6 @@ impl Handle {
     /// # Errors
     /// As for [`Handle::propose`]. You can retry after any error.
     pub async fn barrier(&self) -> Result<Index, ProposeError> {
-        Ok(self.route().send_to_leader(entry(), None).await?.entry.index)
+        Ok(self.shared.send_to_leader(entry(), None).await?.entry.index)
     }
 }

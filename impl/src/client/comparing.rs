@@ -5,22 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::Index;
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-use tracing::{Instrument, warn};
+use tracing::warn;
 
 use super::handle::Handle;
-use super::membership::WeakHandle;
-use super::route::Route;
+use super::shared::SharedParts;
 use crate::driver::control::Control;
 use crate::driver::operators::followers::{Follower, Replication};
 use crate::machine::comparison::standing::{Duty, SharedStanding, Standing};
 use crate::machine::comparison::{ComparisonEntry, Panel};
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions;
-use crate::runtime::task::panics;
 use crate::telemetry::comparison::{ComparisonStatus, NotCompared};
-use crate::telemetry::metrics::Metrics;
 
 /// The time from a change to its mark, and between two attempts at an entry.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -74,15 +70,15 @@ impl Handle {
     /// what to do.
     #[must_use]
     pub fn state_differs(&self) -> bool {
-        self.comparison.standing.differs()
+        self.shared.comparison.standing.differs()
     }
 
     /// How far this node's state was compared with the other members' states, and which members differ.
     #[must_use]
     pub fn comparison(&self) -> ComparisonStatus {
-        let standing = self.comparison.standing.now();
-        let level = *self.level.borrow();
-        let obstacle = self.comparison.obstacle(self.forwarder.is_some(), level);
+        let standing = self.shared.comparison.standing.now();
+        let level = *self.shared.level.borrow();
+        let obstacle = self.shared.comparison.obstacle(self.shared.forwarder.is_some(), level);
         let failure = standing.has_failed_to_hash().then_some(NotCompared::DigestFailed);
 
         ComparisonStatus {
@@ -94,32 +90,15 @@ impl Handle {
 }
 
 /// Starts the task, unless the node has no digests. The task ends with the node.
-pub(crate) fn start(handle: &Handle) {
-    if !handle.comparison.is_wanted() {
-        return;
+pub(crate) fn start(node: &Arc<SharedParts>) {
+    if node.comparison.is_wanted() {
+        let task = Comparer { node: Arc::clone(node) };
+        node.spawn_until_stopped("comparing the replicas", task, |task| Box::pin(task.run()));
     }
-
-    let task = Comparer {
-        node: WeakHandle::of(handle),
-        route: handle.route(),
-        level: handle.level.clone(),
-        metrics: Arc::clone(&handle.metrics),
-    };
-    let run = async move {
-        tokio::select! {
-            biased;
-            () = task.route.proposer.closed() => {}
-            () = async { while panics("comparing the replicas", task.run()).await {} } => {}
-        }
-    };
-    tokio::spawn(run.in_current_span());
 }
 
 struct Comparer {
-    node: WeakHandle,
-    route: Route,
-    level: watch::Receiver<ClusterLevel>,
-    metrics: Arc<Metrics>,
+    node: Arc<SharedParts>,
 }
 
 impl Comparer {
@@ -135,12 +114,12 @@ impl Comparer {
             let standing = changes.borrow_and_update().clone();
             let leader = self.node.view.borrow().leader;
             let leads = leader == Some(self.node.id);
-            let level = *self.level.borrow();
-            let obstacle = self.node.comparison.obstacle(self.route.forwarder.is_some(), level);
+            let level = *self.node.level.borrow();
+            let obstacle = self.node.comparison.obstacle(self.node.forwarder.is_some(), level);
             notice.look(obstacle.filter(|_| leader.is_some()));
 
             let duty = if obstacle.is_none() { standing.duty(leads) } else { Duty::Rest };
-            let wait = pace.wait(&standing, duty, self.metrics.snapshots.get());
+            let wait = pace.wait(&standing, duty, self.node.metrics.snapshots.get());
             let next = Some((standing.mark(), duty));
             if wait.is_zero() && next != done && self.perform(duty).await.is_some() {
                 done = next;
@@ -176,7 +155,7 @@ impl Comparer {
         };
 
         let entry = sessions::comparison(&entry.to_bytes());
-        self.route.clone().send_to_leader(entry, only_in).await.ok().map(drop)
+        self.node.send_to_leader(entry, only_in).await.ok().map(drop)
     }
 
     /// A leader whose state differs has no snapshot for its followers, so a voter that serves should lead.

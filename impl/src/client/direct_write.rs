@@ -76,11 +76,11 @@ impl DirectWrite {
         command: Vec<u8>,
         deadline: Instant,
     ) -> Result<DirectWrite, Vec<u8>> {
-        let leads = node.view().leader == Some(node.id) && node.check_proposer(None).is_ok();
+        let leads = node.view().leader == Some(node.shared.id) && node.check_proposer(None).is_ok();
         if !leads || command.len() > PIECE / 2 {
             return Err(command);
         }
-        let Some((session, name)) = node.sessions.try_name() else { return Err(command) };
+        let Some((session, name)) = node.shared.sessions.try_name() else { return Err(command) };
 
         let number = OpenNumber { session, serial: name.serial };
         let entry = into_named(name, command);
@@ -94,7 +94,7 @@ impl DirectWrite {
         }));
 
         let recipient = Recipient::Callback(Box::new(move |outcome| awaited.settle(outcome)));
-        node.proposer.enqueue(entry, None, None, recipient);
+        node.shared.proposer.enqueue(entry, None, None, recipient);
         Ok(DirectWrite { first_attempt, deadline })
     }
 
@@ -125,7 +125,7 @@ impl SentCommand {
                     return;
                 }
 
-                let runtime = node.sessions.runtime.clone();
+                let runtime = node.shared.sessions.runtime.clone();
                 let task = runtime.spawn(repeat(node, number, entry, error, deadline));
                 FirstAttempt::Repeated(RequestTask(task))
             }
@@ -152,9 +152,9 @@ async fn repeat(
     let command = entry[..command_length(&entry)].to_vec();
     let numbered = number.session.resume(number.serial, command, usize::from(may_be_applied));
 
-    match node.sessions.settle(&node, &numbered, deadline).await {
+    match node.shared.sessions.settle(&node, &numbered, deadline).await {
         Some(outcome) => outcome,
         // The session has expired, and no attempt was applied.
-        None => node.sessions.propose(&node, numbered.command.clone(), deadline).await,
+        None => node.shared.sessions.propose(&node, numbered.command.clone(), deadline).await,
     }
 }

@@ -51,12 +51,13 @@ impl Handle {
         let file = file.into();
         match self.read(level).await {
             Err(ReadError::StateDiffers) if level == ReadLevel::Stale => {
-                tracing::warn!(node = %self.id, "exports a state that differs from the other members' states");
+                tracing::warn!(node = %self.shared.id, "exports a state that differs from the other members' states");
             }
             read => drop(read?),
         }
 
-        let written = self.exporter.export(file.clone()).await.ok_or(ReadError::from(Stopped))?;
+        let written =
+            self.shared.exporter.export(file.clone()).await.ok_or(ReadError::from(Stopped))?;
         written.map_err(|source| ExportError::Write { file, source })
     }
 }

@@ -8,16 +8,17 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::membership::{Errand, WeakHandle};
+use super::membership::Errand;
+use super::shared::SharedParts;
 use crate::peers::founder_letter::FounderLetter;
 
 const PAUSE: Duration = Duration::from_millis(20);
 /// How often the log names the missing founders.
 const REMINDER: Duration = Duration::from_secs(10);
 
-impl WeakHandle {
+impl SharedParts {
     /// Asks each missing founder in turn. Ends when all have confirmed this node.
-    pub(super) async fn meet_founders(self, patience: Duration) {
+    pub(super) async fn meet_founders(&self, patience: Duration) {
         let Some(register) = &self.founders else { return };
         let mut next_reminder = Instant::now() + REMINDER;
 

@@ -1,97 +1,56 @@
 //! Controls a running node: proposals, reads, membership changes, status and metrics.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Instant;
 
 use quorate_spec::{Index, NodeId, ReadView, Target, Term};
-use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::client::abandoned::AbandonedCommands;
-use crate::client::comparing::ComparisonWatch;
 use crate::client::long_commands::BegunCommand;
-use crate::client::membership::WeakHandle;
-use crate::client::preferred::PreferredLeaders;
 use crate::client::retry::{on_runtime_clock, retry};
-use crate::client::route::{self, Route};
 use crate::client::session::Session;
-use crate::client::session_pool::SessionPool;
-use crate::driver::clients::reads::{ReadError, ReadLevel, ReadPath};
+use crate::client::shared::SharedParts;
+use crate::driver::clients::reads::{ReadError, ReadLevel};
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::{CampaignError, ChangeError, StopReason, Stopped};
 use crate::driver::operators::followers::Follower;
 use crate::driver::operators::leadership_transfers::TransferError;
 use crate::driver::upkeep::snapshot_work::SnapshotError;
-use crate::driver::verifier::{SharedVerifyError, VerifyError};
+use crate::driver::verifier::VerifyError;
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
-use crate::machine::export::Exporter;
-use crate::machine::level::ClusterLevel;
-use crate::machine::pending::Proposer;
-use crate::machine::sessions::pieces::{self, UnfinishedCommands};
+use crate::machine::sessions::pieces;
 use crate::machine::sessions::{self, SessionId};
-use crate::machine::typed::TypedParts;
-use crate::peers::AddressBook;
-use crate::runtime::members::Members;
 use crate::storage::record::Payload;
-use crate::telemetry::metrics::{Metrics, Sample};
+use crate::telemetry::metrics::Sample;
 use crate::telemetry::obstacle::CommitObstacle;
 use crate::telemetry::vitals::VitalsWatch;
-use crate::transport::Transport;
 use crate::transport::forward::Forwarder;
 use crate::transport::forward::questions::{AskError, Question};
-use crate::transport::inbox::Level;
 
 /// A handle to a running node. Clones control the same node. When the last clone is dropped, the
 /// node shuts down.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    pub(crate) id: NodeId,
-    pub(crate) proposer: Proposer,
-    /// `None` if the node cannot forward proposals.
-    pub(crate) forwarder: Option<Forwarder>,
+    /// The node runs as long as one of these senders exists.
     pub(crate) control: mpsc::Sender<Control>,
-    pub(crate) reads: ReadPath,
-    pub(crate) view: watch::Receiver<ReadView>,
-    pub(crate) level: watch::Receiver<ClusterLevel>,
-    /// The newest level that this program knows.
-    pub(crate) known_level: ClusterLevel,
-    pub(crate) unfinished: watch::Receiver<UnfinishedCommands>,
-    pub(crate) abandoned: AbandonedCommands,
-    pub(crate) comparison: ComparisonWatch,
-    pub(crate) preferred: PreferredLeaders,
-    pub(crate) members: Arc<Members>,
-    pub(crate) book: Option<AddressBook>,
-    /// Lets one change of the members be planned at a time.
-    pub(crate) changing: Arc<Mutex<()>>,
-    pub(crate) vitals: VitalsWatch,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) inbox: Level,
-    /// Weak, so that a handle does not keep the connections open.
-    pub(crate) transport: Weak<dyn Transport>,
-    pub(crate) stopped: watch::Receiver<Option<StopReason>>,
-    pub(crate) verify_error: SharedVerifyError,
-    pub(crate) exporter: Exporter,
-    /// Whether the state machine keeps its own data.
-    pub(crate) is_durable: bool,
-    /// The promise not to vote that this node has saved: zero for a node without leases.
-    pub(crate) promise: quorate_spec::Duration,
-    /// With a typed machine, this handle refuses commands.
-    pub(crate) typed: Option<TypedParts>,
-    pub(crate) sessions: Arc<SessionPool>,
+    pub(crate) shared: Arc<SharedParts>,
+    /// A typed machine gets commands only from its replica, because bytes that do not decode would stop it.
+    pub(crate) refuses_commands: bool,
 }
 
 impl Handle {
     /// The node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.id
+        self.shared.id
     }
 
     /// The step at which a node with [`Builder::verify`](crate::Builder::verify) has stopped. `None`
     /// while no step has failed.
     #[must_use]
     pub fn verify_error(&self) -> Option<&VerifyError> {
-        self.verify_error.get()
+        self.shared.verify_error.get()
     }
 
     /// Replicates a command, and returns the state machine's answer once the command is applied. A
@@ -106,7 +65,7 @@ impl Handle {
     /// # Errors
     /// [`ProposeError`] says whether the command may have been applied, and what to do next.
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Applied, ProposeError> {
-        let _in_flight = self.proposer.writes.begin()?;
+        let _in_flight = self.shared.proposer.writes.begin()?;
         let entry = sessions::plain(command.into());
         self.propose_entry(entry, &BegunCommand::default(), None).await
     }
@@ -121,8 +80,8 @@ impl Handle {
         let opened = self.propose_entry(sessions::open(), &BegunCommand::default(), None).await?;
         Ok(Session::new(
             SessionId(opened.entry.index.0),
-            self.sessions.limits,
-            &self.sessions.long_answers,
+            self.shared.sessions.limits,
+            &self.shared.sessions.long_answers,
         ))
     }
 
@@ -143,8 +102,8 @@ impl Handle {
         begun: &BegunCommand,
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
-        if self.typed.is_some() && sessions::command_end(&entry).is_some() {
-            tracing::warn!(node = %self.id, "refused an untyped command: write through the `Replica`");
+        if self.refuses_commands && sessions::command_end(&entry).is_some() {
+            tracing::warn!(node = %self.shared.id, "refused an untyped command: write through the `Replica`");
             return Err(ProposeError::Unreadable);
         }
         if only_in.is_some() {
@@ -166,23 +125,15 @@ impl Handle {
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
         self.check_proposer(only_in)?;
-
-        let forwarder = self.forwarder.as_ref();
-        route::send_to_leader(self.id, &self.proposer, forwarder, &self.view, entry, only_in).await
-    }
-
-    pub(super) fn route(&self) -> Route {
-        Route {
-            id: self.id,
-            proposer: self.proposer.clone(),
-            forwarder: self.forwarder.clone(),
-            view: self.view.clone(),
-        }
+        self.shared.send_to_leader(entry, only_in).await
     }
 
     /// Refuses early, so that no caller waits in a full queue in vain. The driver checks the term again.
     pub(super) fn check_proposer(&self, only_in: Option<Term>) -> Result<(), ProposeError> {
-        if self.proposer.is_closed() || self.is_removed() || self.members.is_old_copy() {
+        if self.shared.proposer.is_closed()
+            || self.is_removed()
+            || self.shared.members.is_old_copy()
+        {
             return Err(ProposeError::Stopped);
         }
         if self.state_differs() {
@@ -191,10 +142,10 @@ impl Handle {
 
         let Some(term) = only_in else { return Ok(()) };
         let view = self.view();
-        if view.term == term && view.leader == Some(self.id) {
+        if view.term == term && view.leader == Some(self.shared.id) {
             return Ok(());
         }
-        Err(ProposeError::NotLeader { leader: view.leader.filter(|id| *id != self.id) })
+        Err(ProposeError::NotLeader { leader: view.leader.filter(|id| *id != self.shared.id) })
     }
 
     /// Waits until this node's state machine is up to date, as defined by `level`. Returns the
@@ -222,7 +173,7 @@ impl Handle {
     pub async fn read(&self, level: ReadLevel) -> Result<Index, ReadError> {
         let check = || if self.state_differs() { Err(ReadError::StateDiffers) } else { Ok(()) };
         check()?;
-        let index = self.reads.read(level).await?;
+        let index = self.shared.reads.read(level).await?;
         // The read may have waited for the verdict's entry.
         check().map(|()| index)
     }
@@ -232,7 +183,7 @@ impl Handle {
     /// started may show a lower one, until a linearizable [read](Handle::read) has returned.
     #[must_use]
     pub fn level(&self) -> u32 {
-        self.level.borrow().machine
+        self.shared.level.borrow().machine
     }
 
     /// Whether this node was a member, and has learned that it no longer is. It then refuses commands and
@@ -240,13 +191,13 @@ impl Handle {
     /// the others may need its vote.
     #[must_use]
     pub fn is_removed(&self) -> bool {
-        self.members.is_removed()
+        self.shared.members.is_removed()
     }
 
     /// What the node published last: term, leader, commit index and lease. A stopped node shows no leader.
     #[must_use]
     pub fn view(&self) -> ReadView {
-        *self.view.borrow()
+        *self.shared.view.borrow()
     }
 
     /// Follows what the node publishes. A slow reader sees only the latest view. A lease that
@@ -256,46 +207,50 @@ impl Handle {
     /// until you drop it. Copy the view with `*`, or use [`Handle::view`] and [`Handle::wait_for_leader`].
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<ReadView> {
-        self.view.clone()
+        self.shared.view.clone()
     }
 
     /// The node's condition, and its changes: role, term, leader, and the progress of the log and
     /// the state machine. Reading it does not involve the task that owns the node.
     #[must_use]
     pub fn vitals(&self) -> VitalsWatch {
-        self.vitals.clone()
+        self.shared.vitals.clone()
     }
 
     /// Whether the node has started without its snapshot, and no peer has replaced it yet. Until then, the node
     /// does not lead, serves no reads, and counts for no quorum of writes.
     #[must_use]
     pub fn has_lost_snapshot(&self) -> bool {
-        self.metrics.stored.snapshot_lost.get() > 0
+        self.shared.metrics.stored.snapshot_lost.get() > 0
     }
 
     /// Why this leader commits nothing. `None` if the node commits, has nothing to commit, or does not lead.
     #[must_use]
     pub fn commit_obstacle(&self) -> Option<CommitObstacle> {
-        CommitObstacle::of(self.metrics.stored.commit_obstacle.get())
+        CommitObstacle::of(self.shared.metrics.stored.commit_obstacle.get())
     }
 
     /// The node's metrics, as text for Prometheus. Serve it as
     /// `application/openmetrics-text; version=1.0.0; charset=utf-8`.
     #[must_use]
     pub fn metrics(&self) -> String {
-        self.metrics.render(&Sample {
-            vitals: self.vitals.now(),
-            lease_left: self.reads.lease_left(),
-            queued_proposals: self.proposer.queued(),
-            proposal_bytes: self.proposer.waiting_bytes(),
-            waiting_reads: self.reads.waiting(),
-            forwarded: self.forwarder.as_ref().map_or(0, Forwarder::len),
-            packets: self.inbox.items(),
-            packet_bytes: self.inbox.bytes(),
-            certificate_expires: self.transport.upgrade().and_then(|it| it.certificate_expires()),
+        self.shared.metrics.render(&Sample {
+            vitals: self.shared.vitals.now(),
+            lease_left: self.shared.reads.lease_left(),
+            queued_proposals: self.shared.proposer.queued(),
+            proposal_bytes: self.shared.proposer.waiting_bytes(),
+            waiting_reads: self.shared.reads.waiting(),
+            forwarded: self.shared.forwarder.as_ref().map_or(0, Forwarder::len),
+            packets: self.shared.inbox.items(),
+            packet_bytes: self.shared.inbox.bytes(),
+            certificate_expires: self
+                .shared
+                .transport
+                .upgrade()
+                .and_then(|it| it.certificate_expires()),
             comparison: self.comparison(),
             state_differs: self.state_differs(),
-            traffic: self.transport.upgrade().map(|it| it.traffic()).unwrap_or_default(),
+            traffic: self.shared.transport.upgrade().map(|it| it.traffic()).unwrap_or_default(),
         })
     }
 
@@ -352,7 +307,7 @@ impl Handle {
             learners: learners.into_iter().collect(),
         };
         let members = target.voters.iter().chain(&target.learners).copied().collect();
-        WeakHandle::of(self).compact_for(members).await;
+        self.shared.compact_for(members).await;
 
         let change = |answer| Control::ChangeMembers(target, answer);
         self.request(change).await?.unwrap_or(Err(ChangeError::OutcomeUnknown))
@@ -414,7 +369,7 @@ impl Handle {
         node: NodeId,
         question: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>, AskError> {
-        let forwarder = self.forwarder.as_ref().ok_or(AskError::Unreachable(node))?;
+        let forwarder = self.shared.forwarder.as_ref().ok_or(AskError::Unreachable(node))?;
         forwarder.ask(node, question.into()).await
     }
 
@@ -422,7 +377,7 @@ impl Handle {
     /// again, the new receiver gets them. Without a receiver, they are refused.
     #[must_use]
     pub fn questions(&self) -> mpsc::Receiver<Question> {
-        match &self.forwarder {
+        match &self.shared.forwarder {
             Some(forwarder) => forwarder.questions(),
             // This transport carries no questions.
             None => mpsc::channel(1).1,
@@ -431,7 +386,7 @@ impl Handle {
 
     /// Waits until the node has stopped, and returns the reason.
     pub async fn stopped(&self) -> StopReason {
-        let mut stopped = self.stopped.clone();
+        let mut stopped = self.shared.stopped.clone();
         let reason = stopped.wait_for(Option::is_some).await;
         // A task that ended without a reason was killed or panicked.
         reason.ok().and_then(|reason| reason.clone()).unwrap_or(StopReason::Killed)

@@ -46,13 +46,13 @@ impl Handle {
     where
         F: Future<Output = ()>,
     {
-        let leads = |view: &ReadView| view.leader == Some(self.id);
+        let leads = |view: &ReadView| view.leader == Some(self.shared.id);
         while let Some(ReadView { term, .. }) = self.view_when(leads).await {
             let has_ended = |view: &ReadView| !leads(view) || view.term != term;
             let work = async {
                 let mut caught_up = self.catch_up(ReadLevel::ReadIndex).await;
                 while caught_up.is_err() && self.state_differs() {
-                    self.comparison.agrees().await;
+                    self.shared.comparison.agrees().await;
                     caught_up = self.catch_up(ReadLevel::ReadIndex).await;
                 }
                 // The next leader may have served this read.
@@ -87,7 +87,7 @@ impl Handle {
         term: Term,
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
-        let _in_flight = self.proposer.writes.begin()?;
+        let _in_flight = self.shared.proposer.writes.begin()?;
         self.settle_in(term, command.into()).await
     }
 

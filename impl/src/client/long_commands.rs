@@ -1,11 +1,14 @@
 //! Proposes a long entry in pieces, and continues after an interruption.
 
-use std::sync::Mutex;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
 
 use quorate_spec::{Index, Term};
+use tokio::time::timeout;
 
-use super::abandoned::{AbandonedCommands, FirstPiece};
+use super::abandoned::AbandonedCommands;
 use super::handle::Handle;
+use super::shared::SharedParts;
 use crate::driver::clients::reads::ReadLevel;
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
@@ -29,7 +32,7 @@ struct LoggedPieces {
 impl Drop for LoggedPieces {
     fn drop(&mut self) {
         if let Some(abandoned) = &self.abandoned {
-            abandoned.add(Box::pin(std::future::ready(Ok(self.first))));
+            abandoned.add(self.first);
         }
     }
 }
@@ -58,17 +61,24 @@ impl Drop for Attempt<'_> {
     }
 }
 
+/// Yields the entry of a command's first piece.
+type FirstPiece = Pin<Box<dyn Future<Output = Result<Index, ProposeError>> + Send>>;
+
 /// A first piece on its way. Only its outcome names the command, so the proposal outlives a client that gives up.
 struct OpeningProposal<'a> {
     proposal: Option<FirstPiece>,
-    abandoned: &'a AbandonedCommands,
+    node: &'a SharedParts,
 }
 
 impl Drop for OpeningProposal<'_> {
     fn drop(&mut self) {
-        if let Some(proposal) = self.proposal.take() {
-            self.abandoned.add(proposal);
-        }
+        let Some(proposal) = self.proposal.take() else { return };
+        let abandoned = self.node.abandoned.clone();
+        self.node.sessions.runtime.spawn(async move {
+            if let Ok(Ok(first)) = timeout(abandoned.patience, proposal).await {
+                abandoned.add(first);
+            }
+        });
     }
 }
 
@@ -102,7 +112,7 @@ impl Handle {
         attempt: &mut Attempt<'_>,
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
-        let mut room = self.proposer.room_for(entry)?;
+        let mut room = self.shared.proposer.room_for(entry)?;
         let logged = match attempt.first() {
             Some(first) => self.logged_bytes(first).await?,
             None => 0,
@@ -160,18 +170,18 @@ impl Handle {
         only_in: Option<Term>,
     ) -> Result<LoggedPieces, ProposeError> {
         self.check_proposer(only_in)?;
-        let route = self.route();
+        let node = Arc::clone(&self.shared);
         let proposal = Box::pin(async move {
-            let applied = route.send_to_leader(entry, only_in).await?;
+            let applied = node.send_to_leader(entry, only_in).await?;
             Ok(applied.entry.index)
         });
 
         // If this future is dropped while it waits, `opening` passes the proposal on.
-        let mut opening = OpeningProposal { proposal: None, abandoned: &self.abandoned };
+        let mut opening = OpeningProposal { proposal: None, node: &self.shared };
         let outcome = opening.proposal.insert(proposal).await;
         opening.proposal = None;
 
-        Ok(LoggedPieces { first: outcome?, abandoned: Some(self.abandoned.clone()) })
+        Ok(LoggedPieces { first: outcome?, abandoned: Some(self.shared.abandoned.clone()) })
     }
 
     /// How many bytes the cluster has of the command whose first piece is at `first`.
@@ -183,6 +193,6 @@ impl Handle {
             return Err(ProposeError::NotLeader { leader: None });
         }
 
-        Ok(self.unfinished.borrow().get(&first).copied().unwrap_or(0))
+        Ok(self.shared.unfinished.borrow().get(&first).copied().unwrap_or(0))
     }
 }

@@ -6,29 +6,24 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{Configuration, EntryId, Index, NodeId, ReadView, Target};
+use quorate_spec::{Configuration, EntryId, Index, NodeId, Target};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::Instrument;
 
-use super::comparing::ComparisonWatch;
 use super::handle::Handle;
 use super::member_change::{MemberChange, MemberError};
-use super::preferred::PreferredLeaders;
-use crate::driver::clients::reads::{ReadLevel, ReadPath};
+use super::shared::SharedParts;
+use crate::driver::clients::reads::ReadLevel;
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::ChangeError;
 use crate::machine::level::ClusterLevel;
-use crate::machine::pending::Proposer;
 use crate::peers::admission::AdmissionEvent;
 use crate::peers::book::Trial;
 use crate::peers::founder_letter::FounderLetter;
 use crate::peers::register::DirectoryId;
 use crate::peers::{AddressBook, Register};
-use crate::runtime::members::Members;
-use crate::runtime::task::panics;
-use crate::telemetry::vitals::VitalsWatch;
 use crate::transport::forward::Forwarder;
 use crate::transport::forward::questions::{AskError, Question};
 
@@ -68,10 +63,9 @@ impl Handle {
     /// # Errors
     /// [`MemberError`] says whether anything happened, and what to do next.
     pub async fn change(&self, change: &MemberChange) -> Result<Target, MemberError> {
-        let changer = WeakHandle::of(self);
         let end = Instant::now() + PATIENCE;
         loop {
-            match changer.at_leader(change, end).await {
+            match self.shared.at_leader(change, end).await {
                 Err(MemberError::NoLeader) if Instant::now() < end => sleep(PAUSE).await,
                 outcome => return outcome,
             }
@@ -84,8 +78,8 @@ impl Handle {
     /// # Errors
     /// As for [`Handle::change`]. Any other node returns [`MemberError::NoLeader`].
     pub async fn prepare(&self, change: &MemberChange) -> Result<(), MemberError> {
-        let _turn = self.changing.lock().await;
-        WeakHandle::of(self).prepare(change).await.map(drop)
+        let _turn = self.shared.changing.lock().await;
+        self.shared.prepare(change).await.map(drop)
     }
 
     /// The members that this node has found to run on an old copy of their directories. They have lost
@@ -96,7 +90,7 @@ impl Handle {
     /// your own, only the leader that got the acknowledgements notices an old copy.
     #[must_use]
     pub fn old_copies(&self) -> BTreeSet<NodeId> {
-        self.members.old_copies()
+        self.shared.members.old_copies()
     }
 
     /// Lifts the verdict that this node runs on an [old copy](Handle::old_copies), here and at its peers. Use it if
@@ -107,7 +101,7 @@ impl Handle {
     /// The node has a transport of your own. Or it cannot save the change, which a restart may then undo.
     pub async fn readmit(&self) -> io::Result<()> {
         let no_verdicts = || io::Error::other("only the built-in transport passes verdicts");
-        let book = self.book.clone().ok_or_else(no_verdicts)?;
+        let book = self.shared.book.clone().ok_or_else(no_verdicts)?;
 
         tracing::warn!(node = %self.id(), "an operator has readmitted this node");
         book.admit(AdmissionEvent::Readmitted);
@@ -118,20 +112,20 @@ impl Handle {
     /// This node ignores the leader's entries, and keeps its log for [`Salvage`](crate::Salvage).
     #[must_use]
     pub fn diverged_leader(&self) -> Option<NodeId> {
-        self.book.as_ref()?.diverged_leader()
+        self.shared.book.as_ref()?.diverged_leader()
     }
 
     /// The address of a node, as far as this node knows. `None` with a transport of your own.
     #[must_use]
     pub fn address(&self, id: NodeId) -> Option<String> {
-        self.book.as_ref()?.address(id)
+        self.shared.book.as_ref()?.address(id)
     }
 
     /// The directory of this node, and of each node that it has ever met. These ids are random, so they tell
     /// apart two clusters with the same name and members. Empty with a transport of your own.
     #[must_use]
     pub fn directories(&self) -> BTreeMap<NodeId, DirectoryId> {
-        self.book.as_ref().map(|book| book.register().directories()).unwrap_or_default()
+        self.shared.book.as_ref().map(|book| book.register().directories()).unwrap_or_default()
     }
 }
 
@@ -169,96 +163,44 @@ impl Errand {
     }
 }
 
-/// The parts of a [`Handle`] that the node's own tasks need. A whole handle would keep the node running.
-#[derive(Clone)]
-pub(super) struct WeakHandle {
-    pub(super) id: NodeId,
-    pub(super) is_durable: bool,
-    pub(super) vitals: VitalsWatch,
-    pub(super) comparison: ComparisonWatch,
-    pub(super) preferred: PreferredLeaders,
-    control: mpsc::WeakSender<Control>,
-    pub(super) proposer: Proposer,
-    reads: ReadPath,
-    pub(super) view: watch::Receiver<ReadView>,
-    pub(super) members: Arc<Members>,
-    level: watch::Receiver<ClusterLevel>,
-    pub(super) book: Option<AddressBook>,
-    /// See [`Handle::promise`].
-    pub(super) promise: quorate_spec::Duration,
-    /// The register of a founder whose transport has no handshake. Only the tasks of [`serve`] have it.
-    pub(super) founders: Option<Register>,
-    pub(super) forwarder: Option<Forwarder>,
-    /// Held until the driver has the change. So no change undoes another.
-    turn: Arc<Mutex<()>>,
-}
-
-/// Starts the tasks that ask for a lost snapshot, do the errands of other nodes, and look for a preferred
-/// leader. They end with the node.
-pub(crate) fn serve(handle: &Handle, election_timeout: Duration, founders: Option<Register>) {
-    let node = WeakHandle { founders, ..WeakHandle::of(handle) };
-
+/// Starts the tasks that meet the founders, ask for a lost snapshot, do the errands of other nodes, and look for a
+/// preferred leader.
+pub(crate) fn serve(node: &Arc<SharedParts>, election_timeout: Duration) {
     if node.founders.is_some() {
-        let meet = node.clone().meet_founders(election_timeout);
-        let proposer = handle.proposer.clone();
-        let until_stopped = async move {
-            tokio::select! {
-                () = proposer.closed() => {}
-                () = meet => {}
-            }
-        };
-        tokio::spawn(until_stopped.in_current_span());
+        node.spawn_until_stopped("meeting the founders", Arc::clone(node), move |node| {
+            Box::pin(node.meet_founders(election_timeout))
+        });
     }
 
     let register = node.founders.as_ref().or(node.book.as_ref().map(AddressBook::register));
     if node.reads.lost.is_some() || register.is_some_and(Register::may_lack_state) {
-        tokio::spawn(node.clone().ask_for_snapshot(election_timeout).in_current_span());
-    }
-
-    if let Some(mut errands) = handle.forwarder.as_ref().map(Forwarder::errands) {
-        let node = node.clone();
-        tokio::spawn(async move {
-            while let Some(question) = errands.recv().await {
-                tokio::spawn(node.clone().answer(question));
-            }
+        node.spawn_until_stopped("asking for a snapshot", Arc::clone(node), move |node| {
+            Box::pin(node.ask_for_snapshot(election_timeout))
         });
     }
 
-    let proposer = handle.proposer.clone();
-    tokio::spawn(async move {
-        let prefer = async {
-            while panics("preferring a leader", node.follow_preference(election_timeout)).await {}
-        };
-        tokio::select! {
-            biased;
-            () = proposer.closed() => {}
-            () = prefer => {}
-        }
+    if let Some(errands) = node.forwarder.as_ref().map(Forwarder::errands) {
+        node.spawn_until_stopped(
+            "taking errands",
+            (Arc::clone(node), errands),
+            |(node, errands)| Box::pin(take_errands(node, errands)),
+        );
+    }
+
+    node.spawn_until_stopped("preferring a leader", Arc::clone(node), move |node| {
+        Box::pin(node.follow_preference(election_timeout))
     });
 }
 
-impl WeakHandle {
-    pub(super) fn of(handle: &Handle) -> WeakHandle {
-        WeakHandle {
-            id: handle.id,
-            is_durable: handle.is_durable,
-            vitals: handle.vitals(),
-            comparison: handle.comparison.clone(),
-            preferred: handle.preferred.clone(),
-            control: handle.control.downgrade(),
-            proposer: handle.proposer.clone(),
-            reads: handle.reads.clone(),
-            view: handle.view.clone(),
-            members: Arc::clone(&handle.members),
-            level: handle.level.clone(),
-            book: handle.book.clone(),
-            promise: handle.promise,
-            founders: None,
-            forwarder: handle.forwarder.clone(),
-            turn: Arc::clone(&handle.changing),
-        }
+/// Each errand gets a task, which answers even if the node stops meanwhile.
+async fn take_errands(node: &Arc<SharedParts>, errands: &mut mpsc::Receiver<Question>) {
+    while let Some(question) = errands.recv().await {
+        let node = Arc::clone(node);
+        tokio::spawn(async move { node.answer(question).await }.in_current_span());
     }
+}
 
+impl SharedParts {
     /// Makes one attempt at the change, on this node or on its leader. Waits for a leader until `end`.
     async fn at_leader(&self, change: &MemberChange, end: Instant) -> Result<Target, MemberError> {
         if self.members.is_removed() {
@@ -309,7 +251,7 @@ impl WeakHandle {
     }
 
     /// Does the errand of another node.
-    async fn answer(self, question: Question) {
+    async fn answer(&self, question: Question) {
         let leads = self.view.borrow().leader == Some(self.id);
         let outcome = match Errand::from_bytes(&question.bytes) {
             Some(Errand::Fitness(committed)) => {
@@ -341,7 +283,7 @@ impl WeakHandle {
 
     /// Makes the change on this node.
     async fn make(&self, change: &MemberChange) -> Result<Target, MemberError> {
-        let turn = self.turn.lock().await;
+        let turn = self.changing.lock().await;
         let after = self.prepare(change).await?;
         let outcome = self.request(|answer| Control::ChangeMembers(after.clone(), answer)).await?;
         drop(turn);
@@ -384,10 +326,6 @@ impl WeakHandle {
             }
             sleep(PAUSE).await;
         }
-    }
-
-    async fn status(&self) -> Result<Status, MemberError> {
-        self.request(Control::Status).await?.await.map_err(|_| MemberError::Stopped)
     }
 
     /// Reaches the new members. Returns the members after the change.
@@ -464,17 +402,6 @@ impl WeakHandle {
 
         let address_of = |id| self.book.as_ref()?.address(id);
         change.after(&destination, address_of).map_err(MemberError::Refused)
-    }
-
-    /// Sends a request to the driver, and returns the channel for its answer.
-    pub(super) async fn request<T>(
-        &self,
-        control: impl FnOnce(oneshot::Sender<T>) -> Control,
-    ) -> Result<oneshot::Receiver<T>, MemberError> {
-        let (answer, reply) = oneshot::channel();
-        let driver = self.control.upgrade().ok_or(MemberError::Stopped)?;
-        driver.send(control(answer)).await.map_err(|_| MemberError::Stopped)?;
-        Ok(reply)
     }
 }
 

@@ -22,5 +22,6 @@ mod retry;
 mod route;
 pub(crate) mod session;
 pub(crate) mod session_pool;
+pub(crate) mod shared;
 mod snapshot_requests;
 pub(crate) mod typed_first_state;

@@ -9,14 +9,14 @@ use std::time::Duration;
 use quorate_spec::{Index, NodeId};
 use tokio::time::{sleep, timeout};
 
-use super::membership::WeakHandle;
+use super::shared::SharedParts;
 use crate::driver::control::Control;
 
 /// A follower that lags delays the compaction. It must not prevent its own replacement.
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(5);
 
-impl WeakHandle {
+impl SharedParts {
     /// Compacts the log of a durable leader, if it begins with entry 1 and one of these nodes is new.
     pub(super) async fn compact_for(&self, members: BTreeSet<NodeId>) {
         if self.is_durable {

@@ -11,7 +11,8 @@ use quorate_spec::{Index, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
-use super::membership::{Errand, WeakHandle};
+use super::membership::Errand;
+use super::shared::SharedParts;
 use crate::driver::control::Control;
 use crate::driver::operators::followers::{Follower, Replication};
 
@@ -64,7 +65,7 @@ impl Probation {
     }
 }
 
-impl WeakHandle {
+impl SharedParts {
     /// Whether this node would be a good leader instead of `leader`: it is healthy, has applied the entry
     /// `committed`, and would not hand leadership back.
     pub(super) fn is_fit(&self, leader: NodeId, committed: Index) -> bool {

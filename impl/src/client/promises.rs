@@ -8,27 +8,26 @@ use std::time::Duration;
 use quorate_spec::{NodeId, Params};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tracing::{Instrument, warn};
+use tracing::warn;
 
-use super::handle::Handle;
 use super::member_change::MemberError;
-use super::membership::{Errand, WeakHandle};
+use super::membership::Errand;
+use super::shared::SharedParts;
 use crate::peers::promise::confirmed::{ConfirmedPromises, PromiseAnswer, PromiseQuestion};
 use crate::runtime::clock::Clock;
 use crate::runtime::lock::lock;
-use crate::runtime::task::panics;
 
 /// Release 16 does not know the question, and answers with an error.
 type Reply = Result<PromiseAnswer, MemberError>;
 
 /// Starts the task of a node with leases. The task ends with the node.
 pub(crate) fn start(
-    handle: &Handle,
+    node: &Arc<SharedParts>,
     confirmed: Arc<Mutex<ConfirmedPromises>>,
     params: &Params,
     clock: Arc<dyn Clock>,
 ) {
-    if handle.forwarder.is_none() {
+    if node.forwarder.is_none() {
         warn!(
             "the transport carries no letters, so no peer can confirm its election timeout, and lease \
              reads ask a quorum. Let the transport carry letters"
@@ -37,23 +36,16 @@ pub(crate) fn start(
     }
 
     let asker = PromiseAsker {
-        node: WeakHandle::of(handle),
+        node: Arc::clone(node),
         confirmed,
         clock,
         pause: Duration::from_nanos(params.heartbeat_interval.0),
         election_timeout: Duration::from_nanos(params.election_timeout.0),
     };
-    let run = async move {
-        tokio::select! {
-            biased;
-            () = asker.node.proposer.closed() => {}
-            () = async { while panics("asking for promises", asker.run()).await {} } => {}
-        }
-    };
-    tokio::spawn(run.in_current_span());
+    node.spawn_until_stopped("asking for promises", asker, |asker| Box::pin(asker.run()));
 }
 
-impl WeakHandle {
+impl SharedParts {
     /// The answer to a leader's question. The view has a new term before a vote in that term leaves.
     pub(super) fn name_promise(&self) -> Vec<u8> {
         let term = self.view.borrow().term;
@@ -64,7 +56,7 @@ impl WeakHandle {
 
 #[derive(Clone)]
 struct PromiseAsker {
-    node: WeakHandle,
+    node: Arc<SharedParts>,
     confirmed: Arc<Mutex<ConfirmedPromises>>,
     clock: Arc<dyn Clock>,
     pause: Duration,

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::barrier;
 use super::member_change::{MemberChange, MemberError};
-use super::membership::WeakHandle;
+use super::shared::SharedParts;
 use crate::driver::control::Control;
 use crate::driver::operators::roll_call::{RollCall, Shortfall, names};
 use crate::runtime::safeguards::Safeguard;
@@ -16,7 +16,7 @@ use crate::runtime::safeguards::Safeguard;
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(5);
 
-impl WeakHandle {
+impl SharedParts {
     /// Waits for a majority of the voters after this change. Returns the members to ask the protocol for.
     pub(super) async fn await_quorum(&self, change: &MemberChange) -> Result<Target, MemberError> {
         // An answer from before the command proves nothing: the node may have died a moment ago.

@@ -100,8 +100,8 @@ impl<S: State> Replica<S> {
     /// The replica at a running node. `None` unless the node's state machine is a [`TypedMachine<S>`].
     #[must_use]
     pub fn of(node: &Handle) -> Option<Self> {
-        let machine = TypedMachine::of(node.typed.as_ref()?)?;
-        let writer = Arc::new(Handle { typed: None, ..node.clone() });
+        let machine = TypedMachine::of(node.shared.typed.as_ref()?)?;
+        let writer = Arc::new(Handle { refuses_commands: false, ..node.clone() });
         let handles = Arc::new(ReplicaHandles { public: node.clone(), writer });
 
         Some(Replica {
@@ -178,7 +178,7 @@ impl<S: State> Replica<S> {
     /// [`ReplicaError::Stopped`] if the node stops or is removed.
     pub async fn wait_until(&self, mut query: impl FnMut(&S) -> bool) -> Result<(), ReplicaError> {
         let node = self.handle();
-        let mut applied = node.vitals.applied.clone();
+        let mut applied = node.shared.vitals.applied.clone();
 
         let wait = async {
             self.catch_up().await?;
@@ -209,7 +209,7 @@ impl<S: State> Replica<S> {
         command: S::Command,
         only_in: Option<Term>,
     ) -> Result<S::Answer, ReplicaError> {
-        let _in_flight = self.handle().proposer.writes.begin().map_err(explain)?;
+        let _in_flight = self.handle().shared.proposer.writes.begin().map_err(explain)?;
         let deadline = Instant::now() + self.timeout;
         let level = S::level(&command);
         let bytes = encode_command::<S>(command).map_err(ReplicaError::BadCommand)?;
@@ -268,7 +268,7 @@ impl TypedWrite {
         let node = &handles.writer;
         if self.only_in.is_some()
             || handles.public.lacks_first_state()
-            || !self.fits(&node.level.borrow())
+            || !self.fits(&node.shared.level.borrow())
         {
             return Err(self);
         }
@@ -284,12 +284,12 @@ impl TypedWrite {
         if handles.public.lacks_first_state() {
             Box::pin(self.await_first_state(&handles.public)).await?;
         }
-        if !self.fits(&node.level.borrow()) {
+        if !self.fits(&node.shared.level.borrow()) {
             Box::pin(self.await_level(node)).await?;
         }
 
         let Some(term) = self.only_in else {
-            let applied = node.sessions.propose(node, self.bytes, self.deadline).await;
+            let applied = node.shared.sessions.propose(node, self.bytes, self.deadline).await;
             return applied.map(|applied| applied.response).map_err(explain);
         };
 
@@ -321,7 +321,7 @@ impl TypedWrite {
         let caught_up = timeout_at(self.deadline, node.catch_up(ReadLevel::ReadIndex)).await;
         caught_up.map_err(|_| ReplicaError::Unavailable)?.map_err(|_| refusal(node))?;
 
-        let mut level = node.level.clone();
+        let mut level = node.shared.level.clone();
         let end = self.deadline.min(Instant::now() + LEVEL_PATIENCE);
         match timeout_at(end, level.wait_for(|level| self.fits(level))).await {
             Ok(Ok(_)) => Ok(()),
@@ -366,6 +366,6 @@ impl ReplicaError {
 
 impl<S> fmt::Debug for Replica<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Replica").field("node", &self.handles.public.id).finish_non_exhaustive()
+        f.debug_struct("Replica").field("node", &self.handles.public.id()).finish_non_exhaustive()
     }
 }

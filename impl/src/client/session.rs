@@ -149,7 +149,7 @@ impl Session {
         handle: &Handle,
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
-        let _in_flight = handle.proposer.writes.begin()?;
+        let _in_flight = handle.shared.proposer.writes.begin()?;
         self.number(command).settle(handle, None).await
     }
 
@@ -254,7 +254,7 @@ impl Numbered<'_> {
     fn begin<'a>(&self, handle: &'a Handle) -> Result<WriteInFlight<'a>, ProposeError> {
         let refusal =
             |error| if self.open_attempts() == 0 { error } else { ProposeError::Unsettled };
-        handle.proposer.writes.begin().map_err(refusal)
+        handle.shared.proposer.writes.begin().map_err(refusal)
     }
 
     /// Waits for room in the session. Then sends the command until its outcome is known, or until the deadline.
@@ -349,7 +349,7 @@ async fn await_room(handle: &Handle, gate: &Semaphore) -> Result<(), ProposeErro
     tokio::select! {
         biased;
         _closed = gate.acquire() => Ok(()),
-        () = handle.proposer.closed() => Err(ProposeError::Stopped),
+        () = handle.shared.proposer.closed() => Err(ProposeError::Stopped),
     }
 }
 

@@ -6,7 +6,8 @@ use quorate_spec::NodeId;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::membership::{Errand, WeakHandle};
+use super::membership::Errand;
+use super::shared::SharedParts;
 use crate::driver::control::Control;
 use crate::driver::snapshots::Lack;
 use crate::driver::upkeep::UpkeepEvent;
@@ -19,9 +20,9 @@ const FIRST_WARNING: u32 = 10;
 /// From then on, it warns once in this many rounds.
 const ROUNDS_PER_WARNING: u32 = 120;
 
-impl WeakHandle {
+impl SharedParts {
     /// Stays with the first member that helps, for as long as it does. Ends when the snapshot has come.
-    pub(super) async fn ask_for_snapshot(self, election_timeout: Duration) {
+    pub(super) async fn ask_for_snapshot(&self, election_timeout: Duration) {
         let mut helper = None;
         let mut rounds_in_vain = 0;
 

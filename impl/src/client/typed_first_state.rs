@@ -6,63 +6,51 @@
 //!
 //! Earlier releases logged commands without a first state. A node that applies such a log takes a snapshot instead.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{NodeId, ReadView};
-use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::handle::Handle;
 use super::long_commands::BegunCommand;
-use crate::driver::clients::reads::{ReadLevel, ReadPath};
+use super::shared::SharedParts;
+use crate::driver::clients::reads::ReadLevel;
 use crate::driver::errors::Stopped;
 use crate::machine::errors::ProposeError;
-use crate::machine::pending::Proposer;
 use crate::machine::sessions::{self, pieces};
 use crate::machine::typed::TypedParts;
 
 /// The pause after a failed attempt.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The parts of a [`Handle`] that the leader's task needs. A whole handle would keep the node running.
 struct FirstStateTask {
-    id: NodeId,
+    node: Arc<SharedParts>,
     typed: TypedParts,
-    view: watch::Receiver<ReadView>,
-    reads: ReadPath,
-    proposer: Proposer,
 }
 
 /// Starts the task of a node whose typed value has no first state yet. The task ends with the node.
-pub(crate) fn start(handle: &Handle) {
-    let Some(typed) = handle.typed.clone().filter(|typed| !typed.is_used()) else { return };
-    let Handle { id, view, reads, proposer, .. } = handle.clone();
-    let node = proposer.clone();
-
-    tokio::spawn(async move {
-        tokio::select! {
-            biased;
-            () = node.closed() => {}
-            () = FirstStateTask { id, typed, view, reads, proposer }.run() => {}
-        }
-    });
+pub(crate) fn start(node: &Arc<SharedParts>) {
+    let Some(typed) = node.typed.clone().filter(|typed| !typed.is_used()) else { return };
+    let task = FirstStateTask { node: Arc::clone(node), typed };
+    node.spawn_until_stopped("storing the first state", task, |task| Box::pin(task.run()));
 }
 
 impl FirstStateTask {
-    async fn run(mut self) {
+    async fn run(&self) {
+        let mut view = self.node.view.clone();
         while !self.typed.is_used()
-            && self.view.wait_for(|view| view.leader == Some(self.id)).await.is_ok()
+            && view.wait_for(|view| view.leader == Some(self.node.id)).await.is_ok()
         {
             let turn = self.typed.first_state_turn().await;
             // After a restart, the log may already have a first state.
-            if self.reads.read(ReadLevel::ReadIndex).await.is_ok() && !self.typed.is_used() {
+            if self.node.reads.read(ReadLevel::ReadIndex).await.is_ok() && !self.typed.is_used() {
                 let entry = sessions::first_state(&self.typed.encode_default().unwrap_or_default());
                 // Only a handle can log an entry in pieces, or replace one that is too large.
-                if entry.len() > pieces::PIECE.min(self.proposer.most_bytes) {
+                if entry.len() > pieces::PIECE.min(self.node.proposer.most_bytes) {
                     return;
                 }
                 // After an error, the next round tries again.
-                let _ = self.proposer.propose(entry).await;
+                let _ = self.node.proposer.propose(entry).await;
             }
 
             drop(turn);
@@ -74,12 +62,12 @@ impl FirstStateTask {
 impl Handle {
     /// Whether this node has a typed value that is still the default of its own program.
     pub(super) fn lacks_first_state(&self) -> bool {
-        self.typed.as_ref().is_some_and(|typed| !typed.is_used())
+        self.shared.typed.as_ref().is_some_and(|typed| !typed.is_used())
     }
 
     /// Returns once this node has applied a first state, and proposes one if the log has none.
     pub(super) async fn store_first_state(&self) -> Result<(), Stopped> {
-        let Some(typed) = &self.typed else { return Ok(()) };
+        let Some(typed) = &self.shared.typed else { return Ok(()) };
         let _turn = typed.first_state_turn().await;
 
         let mut own_default = None;
@@ -98,7 +86,9 @@ impl Handle {
                     return self.catch_up(ReadLevel::ReadIndex).await;
                 }
                 // Without letters, only the leader can propose, and this node can log no command either.
-                Err(ProposeError::NotLeader { leader: Some(_) }) if self.forwarder.is_none() => {
+                Err(ProposeError::NotLeader { leader: Some(_) })
+                    if self.shared.forwarder.is_none() =>
+                {
                     break;
                 }
                 // An entry without the value lets each node store its own in a snapshot.

@@ -188,7 +188,7 @@ impl<H: NodeHost> Driver<H> {
     fn start(&mut self) -> Result<(), StopReason> {
         self.verifier.started()?;
         self.look_for_lost_state()?;
-        self.upkeep.start_scrub(self.protocol.params.election_timeout);
+        self.upkeep.start_scrub(self.node.id(), self.protocol.params.election_timeout);
         self.tell_snapshots(SnapshotEvent::Started)
     }
 

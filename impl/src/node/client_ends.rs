@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Mutex, mpsc, watch};
 
 use crate::client::abandoned::{self, AbandonedCommands};
 use crate::client::comparing::{self, ComparisonWatch};
 use crate::client::handle::Handle;
 use crate::client::preferred::PreferredLeaders;
 use crate::client::session_pool::SessionPool;
+use crate::client::shared::SharedParts;
 use crate::client::{membership, promises, raise_level, typed_first_state};
 use crate::driver::clients::reads::ReadPath;
 use crate::driver::control::Control;
@@ -46,7 +47,7 @@ pub(super) struct MachineEnds {
     unfinished: watch::Receiver<UnfinishedCommands>,
     comparison: ComparisonWatch,
     typed: Option<TypedParts>,
-    sessions: Arc<SessionPool>,
+    sessions: SessionPool,
 }
 
 impl MachineEnds {
@@ -61,10 +62,7 @@ impl MachineEnds {
                 known,
             },
             typed: machine.typed_parts(),
-            sessions: Arc::new(SessionPool::new(
-                machine.limits(),
-                Arc::clone(&machine.long_answers),
-            )),
+            sessions: SessionPool::new(machine.limits(), Arc::clone(&machine.long_answers)),
         }
     }
 }
@@ -91,13 +89,13 @@ impl ClientEnds {
             stalls: Arc::clone(&driver.observer.stalls),
             snapshot_has_failed: typed.as_ref().map(TypedParts::failure_flag).unwrap_or_default(),
         };
-        let (abandoned, given_up) = AbandonedCommands::new();
+        let (abandoned, given_up) = AbandonedCommands::new(driver.limits.forward_patience);
 
-        let handle = Handle {
+        let shared = Arc::new(SharedParts {
             id: driver.node.id(),
             forwarder,
             proposer: self.proposer,
-            control: self.control,
+            control: self.control.downgrade(),
             reads: self.reads,
             view: driver.clients.view.subscribe(),
             level,
@@ -108,7 +106,8 @@ impl ClientEnds {
             preferred: self.preferred,
             members: Arc::clone(driver.members.shown()),
             book: transport.address_book(),
-            changing: Arc::default(),
+            founders: driver.lost_state.founders.clone(),
+            changing: Mutex::default(),
             vitals,
             metrics: Arc::clone(&driver.observer.metrics),
             inbox: driver.inputs.packets.level(),
@@ -120,18 +119,19 @@ impl ClientEnds {
             promise: promise_of(&driver.protocol.params),
             typed,
             sessions,
-        };
+        });
 
-        abandoned::start(&handle, given_up, driver.limits.forward_patience);
-        raise_level::start(&handle);
-        typed_first_state::start(&handle);
-        comparing::start(&handle);
+        abandoned::start(&shared, given_up);
+        raise_level::start(&shared);
+        typed_first_state::start(&shared);
+        comparing::start(&shared);
         if let Some(confirmed) = driver.members.confirmed_promises() {
-            promises::start(&handle, confirmed, &driver.protocol.params, Arc::clone(&driver.clock));
+            promises::start(&shared, confirmed, &driver.protocol.params, Arc::clone(&driver.clock));
         }
         let election_timeout = Duration::from_nanos(driver.protocol.params.election_timeout.0);
-        membership::serve(&handle, election_timeout, driver.lost_state.founders.clone());
-        handle
+        membership::serve(&shared, election_timeout);
+
+        Handle { control: self.control, refuses_commands: shared.typed.is_some(), shared }
     }
 
     /// Starts the task that takes the letters of peers.
@@ -143,6 +143,7 @@ impl ClientEnds {
         letters: Inbox<(NodeId, Payload)>,
     ) -> Forwarder {
         let node = OwnNode {
+            id: driver.node.id(),
             proposer: self.proposer.clone(),
             view: driver.clients.view.subscribe(),
             members: Arc::clone(driver.members.shown()),

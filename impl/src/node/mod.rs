@@ -408,11 +408,11 @@ impl RunningNode {
     /// machine applies everything that it was given. Before that, it repairs the files that are missing or
     /// known to be damaged. Dropping the future does not stop the shutdown.
     pub async fn shutdown(self) -> StopReason {
-        if self.handle.proposer.writes.close() {
+        if self.handle.shared.proposer.writes.close() {
             let node = self.handle.clone();
             let grace = self.grace;
             tokio::spawn(async move {
-                let _ = tokio::time::timeout(grace, node.proposer.writes.drained()).await;
+                let _ = tokio::time::timeout(grace, node.shared.proposer.writes.drained()).await;
                 node.control.send(Control::Shutdown).await.is_ok()
             });
         } else {

@@ -201,7 +201,7 @@ impl TcpNode {
     /// Shuts the node down like [`RunningNode::shutdown`], then releases its directory and its
     /// address.
     pub async fn shutdown(self) -> StopReason {
-        if let Some(book) = self.running.handle().book.clone() {
+        if let Some(book) = self.running.handle().shared.book.clone() {
             // After a failure, the node has the history of its last periodic save.
             let _ = on_a_thread(move || book.save_history()).await;
         }

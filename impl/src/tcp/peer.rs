@@ -185,7 +185,7 @@ pub(crate) async fn run(shared: Arc<TransportState>, peer: Arc<Peer>) {
     let both = || async {
         tokio::join!(send_packets(&shared, &peer), snapshot::send(&shared, &peer));
     };
-    while panics("sending to a peer", both()).await {
+    while panics(shared.me.id, "sending to a peer", both()).await {
         peer.set_link(LinkState::Connecting);
     }
 }

@@ -197,7 +197,8 @@ impl TcpTransport {
         tasks.follow(&shared);
         let state = Arc::clone(&shared);
         let root = tokio::spawn(async move {
-            while panics("accepting peers", run(&state, &listener, &mut tasks)).await {}
+            while panics(state.me.id, "accepting peers", run(&state, &listener, &mut tasks)).await {
+            }
         });
         let root = Mutex::new(Some(root));
         Ok((TcpTransport { shared, root }, Arrivals { packets, letters }))

@@ -85,13 +85,14 @@ impl<H: NodeHost> Upkeep<H> {
     }
 
     /// Starts the task of the scrub, unless the storage has no files or the scrub is off.
-    pub(super) fn start_scrub(&mut self, election_timeout: Duration) {
+    pub(super) fn start_scrub(&mut self, node: NodeId, election_timeout: Duration) {
         let Some(files) = self.chunks.owner() else { return };
         if self.scrub_pace.bytes_per_second == 0 {
             return;
         }
 
         let scrub = Scrub::new(
+            node,
             self.host.clone(),
             files,
             self.control.clone(),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use quorate_spec::NodeId;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};
@@ -42,6 +43,7 @@ pub(crate) struct ScrubPace {
 
 /// The task of the scrub.
 pub(super) struct Scrub<H> {
+    node: NodeId,
     host: H,
     files: Weak<dyn StoredFiles>,
     control: mpsc::WeakSender<Control>,
@@ -56,6 +58,7 @@ pub(super) struct Scrub<H> {
 
 impl<H: NodeHost> Scrub<H> {
     pub(super) fn new(
+        node: NodeId,
         host: H,
         files: Weak<dyn StoredFiles>,
         control: mpsc::WeakSender<Control>,
@@ -64,6 +67,7 @@ impl<H: NodeHost> Scrub<H> {
         election_timeout: quorate_spec::Duration,
     ) -> Scrub<H> {
         Scrub {
+            node,
             host,
             files,
             control,
@@ -84,7 +88,10 @@ impl<H: NodeHost> Scrub<H> {
         }
 
         let patience = self.election_timeout.saturating_mul(LAST_REPAIRS);
-        panics("scrubbing", async { drop(timeout(patience, self.last_repairs()).await) }).await;
+        panics(self.node, "scrubbing", async {
+            drop(timeout(patience, self.last_repairs()).await)
+        })
+        .await;
         if !self.damaged.is_empty() {
             error!(
                 files = self.damaged.len(),
@@ -116,7 +123,7 @@ impl<H: NodeHost> Scrub<H> {
 
     async fn passes(&mut self) {
         while self.files.strong_count() > 0 {
-            panics("scrubbing", async {
+            panics(self.node, "scrubbing", async {
                 self.rest_and_pass().await;
             })
             .await;

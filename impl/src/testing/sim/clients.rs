@@ -177,7 +177,7 @@ pub(super) async fn read(world: Arc<SimWorld>, id: NodeId) {
 pub(super) async fn read_once(world: &SimWorld, id: NodeId, level: ReadLevel) -> bool {
     let Some((handle, life)) = world.handle(id) else { return false };
     let known = world.last_acked();
-    let by_lease = level == ReadLevel::Lease && handle.reads.lease_left().0 > 0;
+    let by_lease = level == ReadLevel::Lease && handle.shared.reads.lease_left().0 > 0;
     let answer = timeout(PATIENCE, handle.read(level)).await;
     let Ok(Ok(index)) = answer else {
         world.count("reads without an answer");

@@ -15,7 +15,7 @@ pub(super) const ACCUSED: &str = "verdicts against a node";
 
 /// Counts the comparisons and the verdicts of one life of a node. Never returns.
 pub(super) async fn watch(world: &SimWorld, node: &Handle, life: u64) {
-    let mut changes = node.comparison.standing.subscribe();
+    let mut changes = node.shared.comparison.standing.subscribe();
     let mut compared = Index::ZERO;
 
     while changes.changed().await.is_ok() && world.is_live(node.id(), life) {

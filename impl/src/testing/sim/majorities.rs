@@ -297,8 +297,9 @@ impl Operator<'_> {
             world.require(accused.is_empty(), || {
                 format!("{id} calls the healthy {accused:?} an old copy")
             });
-            let counts =
-                |emptied| node.members.contains(emptied) && world.connections.is_open(emptied, id);
+            let counts = |emptied| {
+                node.shared.members.contains(emptied) && world.connections.is_open(emptied, id)
+            };
             world.require(!self.emptied.is_some_and(counts), || {
                 format!("{id} accepts an emptied member")
             });

@@ -69,7 +69,7 @@ async fn leader(world: &SimWorld) -> NodeId {
         sleep(Duration::from_millis(20)).await;
         for id in world.plan.ids() {
             let Some((handle, _)) = world.handle(id) else { continue };
-            if handle.view().leader == Some(id) && handle.reads.lease_left().0 > 0 {
+            if handle.view().leader == Some(id) && handle.shared.reads.lease_left().0 > 0 {
                 return id;
             }
         }

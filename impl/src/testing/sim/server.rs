@@ -75,6 +75,6 @@ impl SimServer {
 
     /// Whether the node's readers find a lease now.
     pub(super) fn shows_lease(&self) -> bool {
-        self.handle.as_ref().is_some_and(|handle| handle.reads.lease_left().0 > 0)
+        self.handle.as_ref().is_some_and(|handle| handle.shared.reads.lease_left().0 > 0)
     }
 }

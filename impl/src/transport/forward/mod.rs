@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use quorate_spec::{EntryId, NodeId, ReadView, Term};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tracing::warn;
+use tracing::{Instrument, warn};
 
 use self::letter::Letter;
 use self::questions::{AskError, Question, Questions};
@@ -151,6 +151,7 @@ fn send_and_watch(transport: &dyn Transport, to: NodeId, letter: &Letter) -> Opt
 
 /// What a forwarder uses of the node on which it runs.
 pub(crate) struct OwnNode {
+    pub(crate) id: NodeId,
     pub(crate) proposer: Proposer,
     /// Shows who leads.
     pub(crate) view: watch::Receiver<ReadView>,
@@ -173,7 +174,7 @@ impl Forwarder {
         limits: &Limits,
         first: u64,
     ) -> Forwarder {
-        let OwnNode { proposer, view, members, outcomes, standing, known } = node;
+        let OwnNode { id, proposer, view, members, outcomes, standing, known } = node;
         let shared = ForwardedProposals {
             next: AtomicU64::new(first),
             room: Semaphore::new(limits.forwarded_proposals),
@@ -196,9 +197,12 @@ impl Forwarder {
         let server = forwarder.clone();
         // The commands of other nodes have room of their own.
         let room = Arc::new(Semaphore::new(limits.forwarded_proposals));
-        tokio::spawn(async move {
-            while panics("receiving forwarded commands", server.serve(&mut letters, &room)).await {}
-        });
+        let task = async move {
+            while panics(id, "receiving forwarded commands", server.serve(&mut letters, &room))
+                .await
+            {}
+        };
+        tokio::spawn(task.in_current_span());
         forwarder
     }
 

@@ -76,7 +76,7 @@ fn desk() -> Desk {
     let (view_in, view) = watch::channel(view(1, Some(LEADER)));
     let known = ClusterLevel::default();
     let (outcomes, standing) = Default::default();
-    let node = OwnNode { proposer, view, members, outcomes, standing, known };
+    let node = OwnNode { id: NodeId(1), proposer, view, members, outcomes, standing, known };
     let forwarder = Forwarder::start(transport, inbox, node, &limits, 7);
     Desk { forwarder, posted, letters, view: view_in, proposals, connection }
 }
