@@ -96,6 +96,8 @@ enum ServerCommand {
     Forget(operator::Forget),
     /// Lifts the verdict that a node runs on an old copy of its directory. If it is true, writes can be lost
     Readmit(operator::Readmit),
+    /// Accepts the keys of all nodes that have other keys after a restart than before it. The earlier keys are lost
+    AcceptReplay(operator::AcceptReplay),
 }
 
 fn main() -> ExitCode {
@@ -192,6 +194,7 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
         ServerCommand::Transfer(transfer) => transfer.run().await,
         ServerCommand::MayStop(question) => question.run().await,
         ServerCommand::Snapshot(snapshot) => snapshot.run().await,
+        ServerCommand::AcceptReplay(accept) => accept.run().await,
         ServerCommand::Backup(backup) => backup.run().await,
         ServerCommand::Restore(restore) => restore.run().await,
         ServerCommand::Recover(recover) => recover.run().await,

@@ -1,10 +1,10 @@
-//! Logs this node's entries for the comparison of the replicas, at a pace that costs the writes little.
-//! `machine/comparison` decides what is due.
+//! Logs this node's entries for the comparison of the replicas. `machine/comparison` decides what is due, and when.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::Index;
+use quorate_spec::Term;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
@@ -12,19 +12,13 @@ use super::handle::Handle;
 use super::shared::SharedParts;
 use crate::driver::control::Control;
 use crate::driver::operators::followers::{Follower, Replication};
+use crate::machine::comparison::pace::{PAUSE, RoundPace};
 use crate::machine::comparison::standing::{Duty, SharedStanding, Standing};
 use crate::machine::comparison::{ComparisonEntry, Panel};
-use crate::machine::level::ClusterLevel;
+use crate::machine::errors::ProposeError;
 use crate::machine::sessions;
 use crate::telemetry::comparison::{ComparisonStatus, NotCompared};
 
-/// The time from a change to its mark, and between two attempts at an entry.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Two marks are this many times the cost of a digest apart, unless a snapshot lies between them.
-const COSTS_PER_ROUND: u32 = 40;
-/// A round waits for missing reports for this time, plus so many times the cost of the leader's digest.
-const PATIENCE: Duration = Duration::from_secs(5);
-const COSTS_OF_PATIENCE: u32 = 4;
 /// A node that has a leader for this time and still cannot compare says so.
 const WARN_AFTER: Duration = Duration::from_secs(10);
 
@@ -33,28 +27,12 @@ const WARN_AFTER: Duration = Duration::from_secs(10);
 pub(crate) struct ComparisonWatch {
     pub(crate) standing: Arc<SharedStanding>,
     pub(crate) offers_digest: bool,
-    /// The newest level that this program knows.
-    pub(crate) known: ClusterLevel,
 }
 
 impl ComparisonWatch {
     /// Whether the node compares once its cluster allows that.
     pub(super) fn is_wanted(&self) -> bool {
         self.offers_digest && self.standing.takes_part()
-    }
-
-    fn obstacle(&self, has_letters: bool, level: ClusterLevel) -> Option<NotCompared> {
-        if !self.standing.takes_part() {
-            Some(NotCompared::TurnedOff)
-        } else if !self.offers_digest {
-            Some(NotCompared::NoDigest)
-        } else if !has_letters {
-            Some(NotCompared::NoLetters)
-        } else if level != self.known {
-            Some(NotCompared::LevelTooLow)
-        } else {
-            None
-        }
     }
 
     /// Waits until this node's state does not differ.
@@ -76,24 +54,68 @@ impl Handle {
     /// How far this node's state was compared with the other members' states, and which members differ.
     #[must_use]
     pub fn comparison(&self) -> ComparisonStatus {
-        let standing = self.shared.comparison.standing.now();
-        let level = *self.shared.level.borrow();
-        let obstacle = self.shared.comparison.obstacle(self.shared.forwarder.is_some(), level);
-        let failure = standing.has_failed_to_hash().then_some(NotCompared::DigestFailed);
+        let obstacle = self.shared.obstacle_to_comparison();
+        self.shared.comparison.standing.look(|standing| {
+            let failure = standing.has_failed_to_hash().then_some(NotCompared::DigestFailed);
+            ComparisonStatus {
+                compared: standing.compared,
+                differing: standing.differing(),
+                contradicted: standing.contradicted(),
+                obstacle: obstacle.or(failure),
+            }
+        })
+    }
 
-        ComparisonStatus {
-            compared: standing.compared,
-            differing: standing.differing(),
-            obstacle: obstacle.or(failure),
+    /// Accepts the new states of all members whose replay has [contradicted](ComparisonStatus::contradicted) their
+    /// log. One call at any member is enough. The members then compare their states as usual, and the majority serves.
+    /// **Clients may have seen the earlier state, which is given up.**
+    ///
+    /// Returns false, and does nothing, if this node knows of no such member.
+    ///
+    /// # Errors
+    /// As for [`Handle::propose`]. You can retry after any error.
+    pub async fn accept_replay(&self) -> Result<bool, ProposeError> {
+        if self.comparison().contradicted.is_empty() {
+            return Ok(false);
         }
+        self.shared.log_comparison(&ComparisonEntry::Accept, None).await.map(|()| true)
     }
 }
 
-/// Starts the task, unless the node has no digests. The task ends with the node.
+impl SharedParts {
+    fn obstacle_to_comparison(&self) -> Option<NotCompared> {
+        if !self.comparison.standing.takes_part() {
+            Some(NotCompared::TurnedOff)
+        } else if !self.comparison.offers_digest {
+            Some(NotCompared::NoDigest)
+        } else if self.forwarder.is_none() {
+            Some(NotCompared::NoLetters)
+        } else if !self.level.borrow().allows_comparison(self.known_level, self.typed.is_some()) {
+            Some(NotCompared::LevelTooLow)
+        } else {
+            None
+        }
+    }
+
+    async fn log_comparison(
+        &self,
+        entry: &ComparisonEntry,
+        only_in: Option<Term>,
+    ) -> Result<(), ProposeError> {
+        self.send_to_leader(sessions::comparison(&entry.to_bytes()), only_in).await.map(drop)
+    }
+}
+
+/// Starts the tasks, unless the node has no digests. They end with the node.
 pub(crate) fn start(node: &Arc<SharedParts>) {
-    if node.comparison.is_wanted() {
-        let task = Comparer { node: Arc::clone(node) };
-        node.spawn_until_stopped("comparing the replicas", task, |task| Box::pin(task.run()));
+    if !node.comparison.is_wanted() {
+        return;
+    }
+
+    let task = || Comparer { node: Arc::clone(node) };
+    node.spawn_until_stopped("comparing the replicas", task(), |task| Box::pin(task.run()));
+    if node.typed.is_some() {
+        node.spawn_until_stopped("examining copies", task(), |task| Box::pin(task.examine()));
     }
 }
 
@@ -105,7 +127,7 @@ impl Comparer {
     /// Looks at the leadership once in each pause, because the view changes with every commit.
     async fn run(&self) {
         let mut changes = self.node.comparison.standing.subscribe();
-        let mut pace = RoundPace::new(Index::ZERO, 0);
+        let mut pace = RoundPace::new(Instant::now());
         let mut notice = ObstacleNotice::default();
         // A node that lags sees its entry late, and must not repeat it meanwhile.
         let mut done = None;
@@ -114,14 +136,13 @@ impl Comparer {
             let standing = changes.borrow_and_update().clone();
             let leader = self.node.view.borrow().leader;
             let leads = leader == Some(self.node.id);
-            let level = *self.node.level.borrow();
-            let obstacle = self.node.comparison.obstacle(self.node.forwarder.is_some(), level);
+            let obstacle = self.node.obstacle_to_comparison();
             notice.look(obstacle.filter(|_| leader.is_some()));
 
             let duty = if obstacle.is_none() { standing.duty(leads) } else { Duty::Rest };
-            let wait = pace.wait(&standing, duty, self.node.metrics.snapshots.get());
+            let wait = pace.wait(&standing, duty, self.node.metrics.snapshots.get(), Instant::now());
             let next = Some((standing.mark(), duty));
-            if wait.is_zero() && next != done && self.perform(duty).await.is_some() {
+            if wait.is_zero() && next != done && self.perform(duty, &standing, &mut pace).await.is_some() {
                 done = next;
             }
             if leads && self.node.comparison.standing.differs() {
@@ -134,28 +155,72 @@ impl Comparer {
     }
 
     /// `None` unless an entry was logged.
-    async fn perform(&self, duty: Duty) -> Option<()> {
-        let from = self.node.id;
-        let (entry, only_in) = match duty {
+    async fn perform(&self, duty: Duty, standing: &Standing, pace: &mut RoundPace) -> Option<()> {
+        let entry = match duty {
             Duty::Rest => return None,
-            Duty::Request => (ComparisonEntry::Request, None),
-            Duty::Report(mark, digest) => (ComparisonEntry::Report { mark, from, digest }, None),
-            Duty::Mark => {
-                let status = self.node.request(Control::Status).await.ok()?.await.ok()?;
-                let panel = Panel {
-                    leader: Some(from),
-                    voters: status.configuration.all_voters().collect(),
-                    members: status.configuration.members().collect(),
-                };
-                if panel.members.len() < 2 {
-                    return None;
-                }
-                (ComparisonEntry::Mark(panel), Some(status.term))
-            }
+            Duty::Mark | Duty::Confirm => return self.mark(standing, pace).await,
+            Duty::Request => ComparisonEntry::Request,
+            Duty::Report(mark, report) => ComparisonEntry::Report { mark, from: self.node.id, report },
         };
+        self.node.log_comparison(&entry, None).await.ok()
+    }
 
-        let entry = sessions::comparison(&entry.to_bytes());
-        self.node.send_to_leader(entry, only_in).await.ok().map(drop)
+    async fn mark(&self, standing: &Standing, pace: &mut RoundPace) -> Option<()> {
+        let status = self.node.status().await.ok()?;
+        let panel = Panel {
+            leader: Some(self.node.id),
+            voters: status.configuration.all_voters().collect(),
+            members: status.configuration.members().collect(),
+        };
+        // A single member needs a round only to end the verdicts from a time with more members.
+        if panel.members.len() < 2 && standing.differing().is_empty() {
+            return None;
+        }
+
+        let has_copies = pace.wants_copies(standing, Instant::now());
+        let entry = match self.node.typed {
+            Some(_) => ComparisonEntry::TypedMark { panel, has_copies },
+            None => ComparisonEntry::Mark(panel),
+        };
+        self.node.log_comparison(&entry, Some(status.term)).await.ok()?;
+
+        if has_copies {
+            pace.examines(standing, Instant::now());
+        }
+        Some(())
+    }
+
+    /// Logs this node's findings. A slow copy must not delay the node's other entries, so this is a task of its own.
+    async fn examine(&self) {
+        let mut changes = self.node.comparison.standing.subscribe();
+        // As in `run`.
+        let mut done = BTreeSet::new();
+
+        loop {
+            changes.mark_unchanged();
+            let standing = &self.node.comparison.standing;
+            let (mark, members) = standing.look(|it| (it.mark(), it.unexamined()));
+            done.retain(|(at, _)| *at == mark);
+
+            for other in members.iter().copied() {
+                // Another member may have logged a finding meanwhile.
+                let is_open = standing.look(|it| it.unexamined().contains(&other));
+                if is_open
+                    && !done.contains(&(mark, other))
+                    && let Some(finding) = self.node.examine(mark, other).await
+                    && let entry = ComparisonEntry::Finding { mark, from: self.node.id, other, finding }
+                    && self.node.log_comparison(&entry, None).await.is_ok()
+                {
+                    done.insert((mark, other));
+                }
+            }
+
+            if members.is_empty() {
+                let _ = changes.changed().await;
+            } else {
+                let _ = timeout(PAUSE, changes.changed()).await;
+            }
+        }
     }
 
     /// A leader whose state differs has no snapshot for its followers, so a voter that serves should lead.
@@ -172,42 +237,6 @@ impl Comparer {
         warn!(%to, reason = "its state differs", "the node hands its leadership over");
         let outcome = self.node.request(|answer| Control::Transfer(Some(to), answer)).await.ok()?;
         outcome.await.ok()?.ok()
-    }
-}
-
-/// Decides when the next mark or request is due.
-struct RoundPace {
-    mark: Index,
-    /// When this node saw the mark, and how many snapshots it had taken by then.
-    began: Instant,
-    snapshots: u64,
-    wanted_since: Option<Instant>,
-}
-
-impl RoundPace {
-    fn new(mark: Index, snapshots: u64) -> RoundPace {
-        RoundPace { mark, began: Instant::now(), snapshots, wanted_since: None }
-    }
-
-    /// How long this duty must still wait.
-    fn wait(&mut self, standing: &Standing, duty: Duty, snapshots: u64) -> Duration {
-        if standing.mark() != self.mark {
-            *self = RoundPace::new(standing.mark(), snapshots);
-        }
-        if !matches!(duty, Duty::Mark | Duty::Request) {
-            self.wanted_since = None;
-            return Duration::ZERO;
-        }
-
-        let now = Instant::now();
-        let mut due = *self.wanted_since.get_or_insert(now) + PAUSE;
-        if duty == Duty::Mark && snapshots == self.snapshots {
-            due = due.max(self.began + standing.cost * COSTS_PER_ROUND);
-        }
-        if duty == Duty::Mark && !standing.comparison.is_complete() {
-            due = due.max(self.began + PATIENCE + standing.cost * COSTS_OF_PATIENCE);
-        }
-        due.saturating_duration_since(now)
     }
 }
 
@@ -229,22 +258,5 @@ impl ObstacleNotice {
             self.has_warned = true;
             warn!(%reason, "the node does not compare its state with the other members' states");
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_costly_state_waits_for_its_next_mark_or_for_a_snapshot() {
-        let mut standing = Standing::default();
-        let mut pace = RoundPace::new(Index::ZERO, 0);
-        assert_eq!(pace.wait(&standing, Duty::Mark, 0), PAUSE);
-
-        standing.cost = Duration::from_secs(2);
-        assert_eq!(pace.wait(&standing, Duty::Mark, 0), Duration::from_secs(80));
-        assert_eq!(pace.wait(&standing, Duty::Mark, 1), PAUSE);
-        assert_eq!(pace.wait(&standing, Duty::Report(Index(1), None), 0), Duration::ZERO);
     }
 }

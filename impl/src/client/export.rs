@@ -38,7 +38,7 @@ impl Handle {
     ///
     /// The file gets its name only when it is complete. It may replace an export of an earlier state, but
     /// neither a newer export nor any other data. The call removes the `.part` files that dead exports to this
-    /// name have left.
+    /// name have left. The export of a state that differs replaces nothing. It is read-only, so no export replaces it.
     /// A node writes one export at a time. Dropping the future cancels the export.
     ///
     /// # Errors
@@ -56,8 +56,8 @@ impl Handle {
             read => drop(read?),
         }
 
-        let written =
-            self.shared.exporter.export(file.clone()).await.ok_or(ReadError::from(Stopped))?;
+        let written = self.shared.odd_copy.export(file.clone()).await;
+        let written = written.ok_or(ReadError::from(Stopped))?;
         written.map_err(|source| ExportError::Write { file, source })
     }
 }

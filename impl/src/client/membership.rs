@@ -141,6 +141,8 @@ pub(super) enum Errand {
     Founder(FounderLetter),
     /// How long the other node's promise not to vote is.
     Promise,
+    /// A piece of the other node's copy of a typed value.
+    Copy(super::copies::PieceRequest),
 }
 
 /// Follows a change that insists.
@@ -267,6 +269,10 @@ impl SharedParts {
                 return question.answer(answer);
             }
             Some(Errand::Promise) => return question.answer(self.name_promise()),
+            Some(Errand::Copy(request)) => {
+                let piece = self.piece_of_copy(question.from, request);
+                return question.answer(piece);
+            }
             _ if !leads => Err(MemberError::NoLeader),
             _ if !self.members.contains(question.from) => Err(not_a_member(question.from)),
             Some(Errand::Change(change)) => self.make(&change).await,

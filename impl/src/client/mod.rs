@@ -3,6 +3,7 @@
 pub(crate) mod abandoned;
 mod barrier;
 pub(crate) mod comparing;
+mod copies;
 mod detached;
 mod direct_write;
 pub(crate) mod export;

@@ -14,7 +14,7 @@ use crate::driver::clients::reads::ReadPath;
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::StopReason;
 use crate::driver::verifier::SharedVerifyError;
-use crate::machine::export::Exporter;
+use crate::machine::comparison::odd_copy::OddCopy;
 use crate::machine::level::ClusterLevel;
 use crate::machine::pending::Proposer;
 use crate::machine::sessions::pieces::UnfinishedCommands;
@@ -58,7 +58,7 @@ pub(crate) struct SharedParts {
     pub(crate) transport: Weak<dyn Transport>,
     pub(crate) stopped: watch::Receiver<Option<StopReason>>,
     pub(crate) verify_error: SharedVerifyError,
-    pub(crate) exporter: Exporter,
+    pub(crate) odd_copy: OddCopy,
     /// Whether the state machine keeps its own data.
     pub(crate) is_durable: bool,
     /// The promise not to vote that this node has saved: zero for a node without leases.

@@ -16,6 +16,7 @@
 pub(crate) mod clients;
 pub(crate) mod control;
 pub(crate) mod errors;
+mod held_snapshot;
 pub(crate) mod lost_state;
 pub(crate) mod members;
 pub(crate) mod operators;

@@ -15,14 +15,22 @@ impl<H: NodeHost> Driver<H> {
     pub(super) fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
         self.follow_founders()?;
 
-        match self.judge(&packet) {
-            Ruling::Accept => {}
-            Ruling::HandOver => return self.hand_over("a readmitted member needs a new term"),
-            _ => {
-                self.count_dropped();
-                return Ok(());
-            }
+        if !self.accepts(&packet)? {
+            return Ok(());
         }
+        self.hold_snapshot(packet).map_or(Ok(()), |packet| self.take_packet(packet))
+    }
+
+    pub(super) fn accepts(&mut self, packet: &Packet) -> Result<bool, StopReason> {
+        match self.judge(packet) {
+            Ruling::Accept => return Ok(true),
+            Ruling::HandOver => self.hand_over("a readmitted member needs a new term")?,
+            _ => self.count_dropped(),
+        }
+        Ok(false)
+    }
+
+    pub(super) fn take_packet(&mut self, packet: Packet) -> Result<(), StopReason> {
         let Some(packet) = self.within_room(packet) else { return Ok(()) };
 
         self.follow_first_leader(&packet)?;

@@ -9,7 +9,9 @@ use tokio::sync::{mpsc, watch};
 
 use crate::machine::StateMachine;
 use crate::machine::batch_pace::BatchPace;
-use crate::machine::comparison::standing::SharedStanding;
+use crate::machine::comparison::odd_copy::OddCopy;
+use crate::machine::comparison::pace::SnapshotRest;
+use crate::machine::comparison::replay::LoggedDigest;
 use crate::machine::export::{ExportJob, Exporter};
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::{PendingProposals, ProposalAnswer};
@@ -59,7 +61,7 @@ pub(crate) struct MissingEntry(pub(crate) Index);
 pub(crate) struct ApplyQueue {
     queue: mpsc::Sender<MachineWork>,
     failure: MachineFailure,
-    standing: Arc<SharedStanding>,
+    pub(crate) odd_copy: OddCopy,
     /// The clients of all entries up to this one have their answers.
     answered: watch::Sender<Index>,
     delivered: Index,
@@ -84,9 +86,9 @@ impl ApplyQueue {
     fn new(from: Index, limits: &Limits) -> (ApplyQueue, mpsc::Receiver<MachineWork>) {
         let (queue, work) = mpsc::channel(limits.batches);
         let delivery = ApplyQueue {
+            odd_copy: OddCopy { standing: Arc::default(), exporter: Exporter::new(&queue) },
             queue,
             failure: MachineFailure::default(),
-            standing: Arc::default(),
             answered: watch::Sender::new(from),
             delivered: from,
             commit_index: from,
@@ -120,7 +122,7 @@ impl ApplyQueue {
 
     /// Whether the machine's state differs from the other members' states, so that no peer may get its snapshots.
     pub(crate) fn state_differs(&self) -> bool {
-        self.standing.differs()
+        self.odd_copy.standing.differs()
     }
 
     /// The log is durable up to `index`.
@@ -264,7 +266,6 @@ pub(crate) struct Applier {
     /// The last applied entry.
     pub(crate) applied: watch::Receiver<Index>,
     pub(crate) outcomes: Arc<RecentOutcomes>,
-    pub(crate) exporter: Exporter,
     killed: Arc<AtomicBool>,
 }
 
@@ -276,6 +277,7 @@ pub(crate) struct MachineParts<M> {
     pub(crate) machine: Sessions<M>,
     /// The machine has applied everything up to this entry.
     pub(crate) last: EntryId,
+    pub(crate) logged_digest: Option<LoggedDigest>,
     pub(crate) schedule: SnapshotSchedule,
     pub(crate) published: Arc<Published>,
     pub(crate) metrics: Arc<Metrics>,
@@ -290,13 +292,13 @@ impl Applier {
         limits: &Limits,
         host: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
-        let MachineParts { mut machine, last, mut schedule, published, metrics, stalls, chunks } =
+        let MachineParts { mut machine, last, logged_digest, mut schedule, published, metrics, stalls, chunks } =
             parts;
         let is_durable = machine.is_durable();
         schedule.reads_state = !is_durable;
 
         let (mut delivery, queue) = ApplyQueue::new(last.index, limits);
-        delivery.standing = Arc::clone(&machine.standing);
+        delivery.odd_copy.standing = Arc::clone(&machine.standing);
         if is_durable {
             delivery.durable = Some(last.index);
         }
@@ -306,7 +308,6 @@ impl Applier {
         let applier = Applier {
             applied,
             outcomes: Arc::default(),
-            exporter: Exporter::new(&delivery.queue),
             killed: Arc::default(),
         };
 
@@ -324,6 +325,8 @@ impl Applier {
             resumed: last,
             can_commit: false,
             real,
+            logged_digest,
+            rest: SnapshotRest::default(),
             schedule,
             published,
             host: host.clone(),

@@ -67,7 +67,8 @@ pub trait DurableState {
     }
 
     /// Whether the same data always gives the same snapshot bytes, on every node. Founders with different
-    /// snapshots then refuse each other, so you notice a wrong store before the cluster begins.
+    /// snapshots then refuse each other, so you notice a wrong store before the cluster begins. The nodes also
+    /// compare their snapshots while they run, unless the machine has its own [`digest`](StateMachine::digest).
     fn has_canonical_snapshots(&self) -> bool {
         false
     }

@@ -265,6 +265,10 @@ fn refuse_other_file(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         found => found?,
     };
+    if found.is_file() && found.len() > 0 && found.permissions().readonly() {
+        let why = "it is read-only, like each export of a state that differs. Choose another name";
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
+    }
     // The rename would replace a link such as `/dev/stdout`.
     let is_empty_link = found.len() == 0 && path.is_symlink();
     if found.is_file() && !is_empty_link && is_empty_or_export(path)? {

@@ -11,7 +11,10 @@ use crate::storage::state::STUB;
 /// The newest level of the library's own entries and snapshots that this version knows. Raise it with
 /// each new form, and write that form only once `ClusterLevel::library` has reached the new number.
 /// Level 2 has the comparison of the replicas.
-const LIBRARY: u32 = 2;
+const LIBRARY: u32 = 3;
+
+/// From this level on, the comparison confirms its suspicions, and a node checks its replay.
+const WITH_EVIDENCE: u32 = 3;
 
 /// From this level on, no member runs release 5. A typed value may then have the readable form, and a node stops
 /// at a command of which it would lose a part.
@@ -45,6 +48,17 @@ impl ClusterLevel {
     /// Whether a member may run release 5.
     pub(crate) fn admits_release_5(self) -> bool {
         self.library < WITHOUT_RELEASE_5
+    }
+
+    /// Whether all members read the comparison's entries and snapshots of release 18.
+    pub(crate) fn has_evidence(self) -> bool {
+        self.library >= WITH_EVIDENCE
+    }
+
+    /// Whether a program that knows `known` compares its state at this level. A program of a higher level may hold
+    /// the same state in another form, and only the copies of a typed value can show that.
+    pub(crate) fn allows_comparison(self, known: ClusterLevel, is_typed: bool) -> bool {
+        self.library == known.library && (is_typed || self.machine == known.machine)
     }
 
     /// Whether no part of `other` is higher.

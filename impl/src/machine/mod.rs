@@ -88,7 +88,8 @@ pub trait StateMachine: Send + 'static {
 
     /// Captures the current state for the comparison of the replicas, as fast as [`snapshot`](Self::snapshot) does.
     /// The returned function writes the state on another thread, and the node hashes those bytes. The default is
-    /// `None`: the replicas are then not compared. Always return `Some`, or always `None`.
+    /// `None`: the replicas are then not compared, unless a durable machine has
+    /// [canonical snapshots](DurableState::has_canonical_snapshots). Always return `Some`, or always `None`.
     ///
     /// **Equal states must give equal bytes**, on every node with the same [level](crate::Builder::level), whether it
     /// has restored a snapshot or not. So sort a `HashMap`, and leave out the layout of a database. A node whose bytes

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_spec::{Duration, Index, Instant};
+use quorate_spec::Index;
 
 use crate::telemetry::syncs::Syncs;
 
@@ -73,8 +73,6 @@ pub(crate) struct SnapshotSchedule {
     bytes: u64,
     /// The padding that was counted so far.
     padding: u64,
-    /// When a due snapshot last had to wait for the previous one.
-    delayed_at: Option<Instant>,
     /// False for a durable state machine, which commits instead.
     pub(super) reads_state: bool,
 }
@@ -87,7 +85,6 @@ impl SnapshotSchedule {
             covered,
             bytes: 0,
             padding: 0,
-            delayed_at: None,
             reads_state: true,
         }
     }
@@ -110,20 +107,6 @@ impl SnapshotSchedule {
         let entries = last.0 - self.covered.0;
         entries >= self.entries_per_snapshot
             || self.bytes >= self.budget.of_snapshots(1, self.reads_state)
-    }
-
-    /// Whether a due snapshot may begin. Each snapshot brings a comparison of the replicas. So a node that writes
-    /// snapshots without a break rests between them for the `digest_cost`, and its clients keep their processor time.
-    pub(super) fn has_rested(
-        &mut self,
-        is_writing: bool,
-        digest_cost: Duration,
-        now: Instant,
-    ) -> bool {
-        if is_writing {
-            self.delayed_at = Some(now);
-        }
-        self.delayed_at.is_none_or(|at| now >= at.after(digest_cost))
     }
 
     /// A snapshot up to `last` was begun or restored.
@@ -166,19 +149,6 @@ mod tests {
             schedule.applied(Index(*count), 96)
         });
         assert_eq!(due, Some(256));
-    }
-
-    #[test]
-    fn only_snapshots_without_a_break_make_room_for_a_digest() {
-        let budget = Arc::new(LogBudget::new(None, 0, Syncs::default()));
-        let mut schedule = SnapshotSchedule::new(1, budget, Index(0));
-        let cost = Duration(5);
-        assert!(schedule.has_rested(false, cost, Instant(1)));
-
-        assert!(!schedule.has_rested(true, cost, Instant(10)));
-        assert!(!schedule.has_rested(false, cost, Instant(14)));
-        assert!(schedule.has_rested(false, Duration(0), Instant(14)), "a node without digests");
-        assert!(schedule.has_rested(false, cost, Instant(15)));
     }
 
     #[test]

@@ -13,6 +13,8 @@ use tracing::{error, warn};
 use crate::machine::apply::{Committed, MachineWork};
 use crate::machine::batch_pace::BatchPace;
 use crate::machine::comparison::ComparisonEntry;
+use crate::machine::comparison::pace::SnapshotRest;
+use crate::machine::comparison::replay::LoggedDigest;
 use crate::machine::comparison::standing::StandingEvent;
 use crate::machine::durable::stub;
 use crate::machine::errors::ProposeError;
@@ -21,7 +23,6 @@ use crate::machine::schedule::{BYTES_PER_ENTRY, SnapshotSchedule};
 use crate::machine::sessions::{CommandOutcome, Sessions, command_end, comparison_in};
 use crate::machine::snapshots::Snapshots;
 use crate::machine::{Applied, StateMachine};
-use crate::runtime::clock::span;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::MachineState;
 use crate::telemetry::health::{MachineProgress, Stalls};
@@ -49,6 +50,9 @@ pub(super) struct MachineThread<M: StateMachine, H> {
     pub(super) real: RealSnapshot,
     /// Whether this node's state differed at its latest snapshot.
     pub(super) has_saved_verdict: bool,
+    /// The digest that the replay has yet to reach.
+    pub(super) logged_digest: Option<LoggedDigest>,
+    pub(super) rest: SnapshotRest,
     pub(super) stalls: Arc<Stalls>,
     /// `None` if the machine always gets whole batches.
     pub(super) pace: Option<BatchPace>,
@@ -91,11 +95,15 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
         let bytes = batch.iter().map(logged_bytes).sum();
 
+        if let Some(logged) = self.logged_digest
+            && let Some(place) = batch.iter().position(|entry| logged.is_at(entry.id))
+        {
+            let mark = self.apply_through(place, &mut batch)?;
+            self.check_replay(mark)?;
+        }
         // Each mark ends the round of the one before it, so only the last one needs a digest.
         if let Some(place) = batch.iter().rposition(is_mark) {
-            let mark = batch[place].id;
-            let rest = batch.split_off(place + 1);
-            self.apply_at_pace(std::mem::replace(&mut batch, rest))?;
+            let mark = self.apply_through(place, &mut batch)?;
             self.begin_digest(mark)?;
         }
         if batch.iter().any(|entry| comparison_bytes(entry).is_none()) {
@@ -104,6 +112,13 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
 
         self.apply_at_pace(batch)?;
         self.save_if_due(last, bytes)
+    }
+
+    /// Applies the entries up to this place, and leaves the others in the batch. Returns the last applied one.
+    fn apply_through(&mut self, place: usize, batch: &mut Vec<Committed>) -> Result<EntryId, String> {
+        let last = batch[place].id;
+        let rest = batch.split_off(place + 1);
+        self.apply_at_pace(std::mem::replace(batch, rest)).map(|()| last)
     }
 
     /// Divides a batch among several calls of the machine, if one call would take too long.
@@ -189,12 +204,9 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     fn save_if_due(&mut self, last: EntryId, bytes: u64) -> Result<(), String> {
         let is_due = self.schedule.applied(last.index, bytes);
         let is_needed = self.machine.typed_parts().is_some_and(|it| it.needs_snapshot());
-        // A restart must find the state that differs, and its verdict. A replay could give another state.
-        let differs = self.machine.standing.differs();
-        let saves_verdict = differs && !self.has_saved_verdict && self.schedule.is_on();
-        self.has_saved_verdict &= differs;
+        let saves_verdict = self.owes_verdict();
 
-        if (is_due && self.has_rested())
+        if (is_due && self.may_begin_snapshot())
             || is_needed
             || saves_verdict
             || self.real == RealSnapshot::Wanted
@@ -214,14 +226,28 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         Ok(())
     }
 
-    fn has_rested(&mut self) -> bool {
-        let digest_cost = span(self.machine.standing.digest_cost());
-        self.schedule.has_rested(!self.snapshots.has_room(), digest_cost, self.stalls.clock.now())
+    /// A restart must find the state that differs, and its verdict, because a replay could give another state. But
+    /// after a wrong replay, the log is what the earlier program needs for the right state.
+    fn owes_verdict(&mut self) -> bool {
+        let differs =
+            self.machine.standing.look(|it| it.differs_since.is_some() && !it.was_contradicted());
+        self.has_saved_verdict &= differs;
+        differs && !self.has_saved_verdict && self.schedule.is_on()
+    }
+
+    fn may_begin_snapshot(&mut self) -> bool {
+        let is_writing = !self.snapshots.has_room();
+        let now = self.stalls.clock.now();
+        self.machine.standing.look(|standing| {
+            // A restart from this snapshot would forget the wrong replay.
+            let hides_replay = standing.contradicts_log() && !standing.is_known_to_contradict();
+            !hides_replay && self.rest.is_over(standing, is_writing, now)
+        })
     }
 
     fn restore(&mut self, state: MachineState) -> Result<(), String> {
         let index = state.last.index;
-        self.save_differing_state()?;
+        self.logged_digest = None;
         self.can_commit = false;
         self.machine.save_replaced_state(|| self.stalls.progress.advance())?;
 
@@ -293,7 +319,7 @@ fn comparison_bytes(entry: &Committed) -> Option<&[u8]> {
 
 fn is_mark(entry: &Committed) -> bool {
     let entry = comparison_bytes(entry).and_then(ComparisonEntry::from_bytes);
-    matches!(entry, Some(ComparisonEntry::Mark(_)))
+    entry.is_some_and(|entry| entry.is_mark())
 }
 
 /// About the bytes that this entry has on the disk.

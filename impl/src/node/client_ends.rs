@@ -59,7 +59,6 @@ impl MachineEnds {
             comparison: ComparisonWatch {
                 standing: Arc::clone(&machine.standing),
                 offers_digest: machine.offers_digest(),
-                known,
             },
             typed: machine.typed_parts(),
             sessions: SessionPool::new(machine.limits(), Arc::clone(&machine.long_answers)),
@@ -114,7 +113,7 @@ impl ClientEnds {
             transport: Arc::downgrade(transport),
             stopped,
             verify_error: Arc::clone(&driver.verifier.error),
-            exporter: applier.exporter.clone(),
+            odd_copy: driver.delivery.odd_copy.clone(),
             is_durable: driver.delivery.is_durable(),
             promise: promise_of(&driver.protocol.params),
             typed,

@@ -24,6 +24,7 @@ use crate::driver::verifier::Verifier;
 use crate::driver::{Driver, Inputs};
 use crate::machine::StateMachine;
 use crate::machine::apply::{Applier, ApplyQueue, MachineParts};
+use crate::machine::comparison::replay::LoggedDigest;
 use crate::machine::pending::Proposer;
 use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
@@ -152,6 +153,7 @@ impl NodeParts {
         threads: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
         let parts = MachineParts {
+            logged_digest: LoggedDigest::find(&self.started.node, &*self.storage, machine.last.index),
             machine: machine.sessions,
             last: machine.last,
             schedule,

@@ -67,6 +67,16 @@ pub(crate) enum Safeguard {
     KeepsNamedCopy,
     /// A node whose present state was never compared asks for a mark.
     ComparesAfterRestarts,
+    /// Different digests of a typed value accuse no node until the values are compared.
+    ConfirmsOnValues,
+    /// Both programs must find the difference between two values.
+    HearsBothPrograms,
+    /// A node whose replay contradicts its log has no vote in the comparison.
+    DistrustsWrongReplays,
+    /// A state that differs is in a durable export before the leader's snapshot replaces it.
+    SavesBeforeInstall,
+    /// A node that has missed its verdict finds it in the leader's snapshot.
+    ReadsOfferedVerdict,
 }
 
 #[cfg(test)]

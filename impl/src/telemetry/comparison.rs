@@ -17,6 +17,9 @@ pub struct ComparisonStatus {
     pub compared: Index,
     /// The members whose states differ. They refuse reads and writes.
     pub differing: BTreeSet<NodeId>,
+    /// The differing members whose replay has given another state than they had before their restart. See
+    /// [`Handle::accept_replay`](crate::Handle::accept_replay).
+    pub contradicted: BTreeSet<NodeId>,
     /// Why this node does not compare its state. `None` if it does.
     pub obstacle: Option<NotCompared>,
 }

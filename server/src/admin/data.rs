@@ -18,7 +18,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
 use super::lineage::{BackupOrigin, BackupSummary};
-use super::report::{Restored, SnapshotTaken};
+use super::report::{AcceptedReplays, Restored, SnapshotTaken};
 use super::stream::{self, PieceReader, STALL};
 use super::{Admin, Refused};
 use crate::serve::metrics::DiskUse;
@@ -47,6 +47,19 @@ pub(super) async fn snapshot(
     Ok(Json(SnapshotTaken { id: admin.node.id().0, snapshot: last.0 }))
 }
 
+/// Accepts the keys of the members whose replay contradicts their log.
+pub(super) async fn accept_replay(
+    State(admin): State<Arc<Admin>>,
+) -> Result<Json<AcceptedReplays>, Refused> {
+    let accepted = admin.node.comparison().contradicted.iter().map(|id| id.0).collect();
+    if !admin.node.accept_replay().await.map_err(Refused::unavailable)? {
+        return Err(Refused::conflict(
+            "nothing was accepted, because this node knows of no member whose keys have changed in a restart",
+        ));
+    }
+    Ok(Json(AcceptedReplays { accepted }))
+}
+
 /// Sends a backup of all keys. It contains every write that was acknowledged before the request. With the query
 /// `differing`, a node whose state differs sends its own keys.
 pub(super) async fn backup(
@@ -65,9 +78,10 @@ pub(super) async fn backup(
     let data = admin.proposals.store.now();
     let node = &admin.node;
     let origin = BackupOrigin::new(node.id(), &node.directories(), node.view().term, &data);
+    let side = if wants_own_keys { backup::DIFFERING } else { b"" };
     Ok(stream::body(move |out| {
         let _turn = turn;
-        data.write_backup_from(&origin.to_bytes(), out)
+        data.write_backup_from(&[&origin.to_bytes(), side].concat(), out)
     }))
 }
 

@@ -109,6 +109,7 @@ fn router(admin: Arc<Admin>) -> Router {
         .route("/readmit", post(change::readmit))
         .route("/barrier", post(barrier::barrier))
         .route("/snapshot", post(data::snapshot))
+        .route("/accept-replay", post(data::accept_replay))
         .route("/backup", get(data::backup))
         .route("/restore", post(data::restore))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&admin), password::demand))
@@ -180,6 +181,7 @@ impl Admin {
             diverged_leader: self.node.diverged_leader().map(|id| id.0),
             has_lost_snapshot: self.node.has_lost_snapshot(),
             state_differs: self.node.state_differs(),
+            contradicts_log: self.node.comparison().contradicted.contains(&self.node.id()),
             compared: self.node.comparison().compared.0,
             commit_obstacle: self.node.commit_obstacle().map(|it| it.to_string()),
             lineage: Some(self.lineage.get()),

@@ -78,6 +78,9 @@ pub(crate) struct NodeReport {
     pub(crate) has_lost_snapshot: bool,
     /// Whether the node refuses its clients, because its keys differ from the other members' keys.
     pub(crate) state_differs: bool,
+    /// Whether they differ because its replay has given other keys than it had before its restart.
+    #[serde(default)]
+    pub(crate) contradicts_log: bool,
     /// The latest entry at which the node's keys were compared with another member's.
     pub(crate) compared: u64,
     /// Why this leader cannot commit.
@@ -218,6 +221,12 @@ pub(crate) struct SnapshotTaken {
     pub(crate) id: u64,
     /// The last entry that the node's snapshot covers.
     pub(crate) snapshot: u64,
+}
+
+/// The result of `POST /accept-replay`.
+#[derive(Clone, Serialize, Deserialize, Debug)]
+pub(crate) struct AcceptedReplays {
+    pub(crate) accepted: BTreeSet<u64>,
 }
 
 /// The result of `POST /restore`.

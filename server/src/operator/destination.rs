@@ -41,6 +41,8 @@ enum KeptFile {
     NoBackup,
     #[error("is a backup of another cluster, with {}. A new cluster is another one, even under the old name", count(*.0))]
     OtherCluster(u64),
+    #[error("may have the other side's keys: a backup of a node that differs neither replaces another, nor is replaced")]
+    OtherSide,
     #[error("is a newer backup of this cluster")]
     Newer,
     #[error("is a backup with {}, and nothing shows that it comes from this cluster", count(*.0))]
@@ -88,6 +90,9 @@ impl<'a> BackupDraft<'a> {
         // A file that appears after this look stays too.
         self.draft.may_replace = self.existing.replace || self.meets_a_file();
         let verdict = self.earlier_backup().and_then(|earlier| match earlier {
+            Some(earlier) if has_differing_keys(&earlier)? || has_differing_keys(&self.draft.file)? => {
+                Err(KeptFile::OtherSide)
+            }
             Some(earlier) => may_replace(&earlier, &self.draft.file, lineages),
             None => Ok(()),
         });
@@ -164,6 +169,12 @@ fn may_replace(old: &File, new: &File, lineages: &[Lineage]) -> Result<(), KeptF
         return Ok(());
     }
     Err(KeptFile::UnknownCluster(summary.keys))
+}
+
+fn has_differing_keys(mut backup: &File) -> io::Result<bool> {
+    backup.rewind()?;
+    backup::number(&mut backup)?;
+    Ok(backup::read_text(&mut backup)?.ends_with(backup::DIFFERING))
 }
 
 /// Reads only the beginning of the backup.

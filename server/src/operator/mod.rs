@@ -28,7 +28,7 @@ pub(crate) use self::recover::Recover;
 pub(crate) use self::status::StatusCommand;
 use crate::CommandError;
 use crate::admin::report::{
-    INSISTS, Leader, MembersRequest, Membership, SnapshotTaken, TransferRequest,
+    AcceptedReplays, INSISTS, Leader, MembersRequest, Membership, SnapshotTaken, TransferRequest,
 };
 use crate::serve::options::{CommaList, MemberAddress};
 
@@ -183,6 +183,25 @@ impl SnapshotCommand {
             client.supervise("Taking a snapshot", client.post("/snapshot", "")).await?;
         show(&self.target, &taken, || {
             format!("Node {} has a snapshot up to entry {}.", taken.id, taken.snapshot)
+        })
+    }
+}
+
+/// Accepts the keys of all nodes that have other keys after a restart than before it
+#[derive(Args, Debug)]
+pub(crate) struct AcceptReplay {
+    #[command(flatten)]
+    target: AdminTarget,
+}
+
+impl AcceptReplay {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let client = AdminClient::new(&self.target)?;
+        let replays: AcceptedReplays =
+            client.supervise("Accepting the keys", client.post("/accept-replay", "")).await?;
+        show(&self.target, &replays, || {
+            let ids: Vec<String> = replays.accepted.iter().map(u64::to_string).collect();
+            format!("Accepted the keys of these nodes: {}. They serve once they are compared.", ids.join(", "))
         })
     }
 }

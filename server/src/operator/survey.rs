@@ -76,7 +76,15 @@ impl<'a> Survey<'a> {
                 .push(format!("node {} has lost its snapshot: check its disk. {outlook}", node.id));
         }
 
-        for node in self.nodes.iter().filter(|node| node.state_differs) {
+        for node in self.nodes.iter().filter(|node| node.contradicts_log) {
+            lines.push(format!(
+                "node {} has other keys than before its restart, so it refuses its clients. Follow \
+                 docs/operate/differing-replicas.md, which may end with `quorate accept-replay`",
+                node.id
+            ));
+        }
+
+        for node in self.nodes.iter().filter(|node| node.state_differs && !node.contradicts_log) {
             lines.push(format!(
                 "node {} has other keys than the members that serve, so it refuses its clients. Its keys may \
                  be the right ones: save them with `quorate backup --differing FILE` on its machine, and follow \

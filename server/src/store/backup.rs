@@ -18,6 +18,8 @@ use crc32c::{Crc32cReader, Crc32cWriter};
 /// The first bytes of a backup, without parts and with them.
 pub(crate) const FORMAT: [u8; 8] = *b"qrt-kv 1";
 pub(crate) const WITH_PARTS: [u8; 8] = *b"qrt-kv 3";
+/// Ends the addresses of a backup whose keys differ from the other members' keys. Earlier releases skip it.
+pub(crate) const DIFFERING: &[u8] = b"differing 1";
 /// The end of a key that has none.
 const NEVER: u64 = u64::MAX;
 /// The most bytes of a key and its value. No request can hold more.

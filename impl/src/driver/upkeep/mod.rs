@@ -25,11 +25,12 @@ use crate::storage::chunks::ChunkStore;
 use crate::storage::state::DamageReport;
 use crate::storage::stored_files::{Remedy, StoredFiles};
 use crate::telemetry::metrics::Metrics;
+use crate::transport::Packet;
 
 /// What the driver knows of its stored data, and the means to work on it in the background.
 pub(crate) struct Upkeep<H> {
     host: H,
-    control: mpsc::WeakSender<Control>,
+    pub(super) control: mpsc::WeakSender<Control>,
     metrics: Arc<Metrics>,
     chunks: ChunkStore,
     scrub_pace: ScrubPace,
@@ -42,6 +43,8 @@ pub(crate) struct Upkeep<H> {
     /// `None` for a storage without files.
     pub(super) room: Option<LogRoom>,
     pub(super) kept_log: KeptLog,
+    /// Whether a task holds a leader's snapshot back.
+    pub(super) holds_snapshot: bool,
 }
 
 /// What the node's other tasks tell the driver about stored data.
@@ -53,6 +56,8 @@ pub(crate) enum UpkeepEvent {
     Rewritten(Index, io::Result<()>),
     /// Obsolete chunks are gone, so the disk has more room.
     Swept,
+    /// The leader's snapshot that was held back, if it may replace the state now.
+    HeldSnapshot(Option<Box<Packet>>),
     /// Asks what this node lacks, and whom to ask for it.
     Lack(oneshot::Sender<Option<(Lack, Vec<NodeId>)>>),
     /// A peer lacks its snapshot. The answer says whether this node sends one.
@@ -81,6 +86,7 @@ impl<H: NodeHost> Upkeep<H> {
             abandoned: Index::ZERO,
             room: files.map(|files| LogRoom::new(files.space())),
             kept_log,
+            holds_snapshot: false,
         }
     }
 
@@ -173,7 +179,7 @@ async fn on_files<T: Send + 'static>(
 }
 
 /// Sends an event to the driver, unless the node has stopped.
-async fn tell(control: &mpsc::WeakSender<Control>, event: UpkeepEvent) {
+pub(super) async fn tell(control: &mpsc::WeakSender<Control>, event: UpkeepEvent) {
     if let Some(control) = control.upgrade() {
         let _ = control.send(Control::Upkeep(event)).await;
     }

@@ -80,6 +80,7 @@ impl<H: NodeHost> Driver<H> {
                 self.tell_snapshots_of(event, Err(&error.to_string()))?;
             }
             UpkeepEvent::Swept => {}
+            UpkeepEvent::HeldSnapshot(packet) => self.release_snapshot(packet)?,
             UpkeepEvent::Lack(answer) => drop(answer.send(self.lack())),
             UpkeepEvent::Supply(peer, lack, answer) => {
                 let helps = self.supplies(peer, lack)?;

@@ -1,53 +1,94 @@
-//! The part of the comparison that runs on the state machine's thread: it captures the state at a mark, and keeps a
-//! copy that differs.
+//! The part of the comparison that runs on the state machine's thread: it captures the state at a mark.
 
 use std::io::{self, BufWriter, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::{EntryId, Index, Instant};
+use quorate_spec::{EntryId, Instant};
 use tracing::warn;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use super::Digest;
-use super::standing::StandingEvent;
+use super::pace::WEIGHT_OF_CAPTURE;
+use super::standing::{Standing, StandingEvent, ValueCopy};
+use super::{Digest, Summary};
 use crate::machine::StateMachine;
-use crate::machine::export::{self, ExportHead};
 use crate::machine::sessions::Sessions;
 use crate::machine::thread::MachineThread;
+use crate::machine::typed::TypedParts;
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 use crate::runtime::host::NodeHost;
 
-/// Work on another thread pauses for two thirds of its time. The capture has no pauses, so its time counts threefold.
-const WEIGHT_OF_CAPTURE: u32 = 3;
-
-/// Hashes a captured state. Its argument says whether the result is still wanted.
-type DigestWork = Box<dyn FnOnce(&dyn Fn() -> bool) -> Result<Digest, String> + Send>;
+/// Hashes a captured state, and encodes it if the round has copies. The argument says whether that is still wanted.
+type DigestWork =
+    Box<dyn FnOnce(&dyn Fn() -> bool) -> Result<(Summary, Option<ValueCopy>), String> + Send>;
 
 impl<M: StateMachine> Sessions<M> {
     pub(crate) fn offers_digest(&self) -> bool {
-        self.typed_parts().is_some() || self.machine.digest().is_some()
+        self.typed_parts().is_some() || self.has_canonical_store || self.machine.digest().is_some()
     }
 
     fn capture_for_digest(&self) -> Option<DigestWork> {
         if let Some(typed) = self.typed_parts() {
-            let hash = typed.digest();
-            return Some(Box::new(|_| hash()));
+            Some(self.capture_value(&typed))
+        } else if let Some(write) = self.machine.digest() {
+            Some(digest_work(write))
+        } else {
+            self.has_canonical_store.then(|| digest_work(self.machine.snapshot()))
         }
+    }
 
-        let write = self.machine.digest()?;
-        Some(Box::new(|is_wanted| hash_bytes(write, is_wanted).map_err(|why| why.to_string())))
+    fn capture_value(&self, typed: &TypedParts) -> DigestWork {
+        let hash = typed.digest();
+        let encode = self.standing.look(|it| it.comparison.has_copies()).then(|| typed.copy());
+        let dropped_fields = self.dropped_fields();
+
+        Box::new(move |_| {
+            let summary = hash()?;
+            let Some(encode) = encode else { return Ok((summary, None)) };
+            let bytes = encode()?;
+            Ok((summary, Some(ValueCopy { checksum: xxh3_64(&bytes), bytes, dropped_fields })))
+        })
     }
 }
 
 impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     /// Captures the state right after a mark, and hashes it on another thread.
     pub(in crate::machine) fn begin_digest(&mut self, mark: EntryId) -> Result<(), String> {
-        let standing = Arc::clone(&self.machine.standing);
-        // A program of a higher level may hold the same state in another form.
-        if !self.machine.is_at_known_level() || !standing.now().wants_digest() {
+        // The replay has yet to reach the rounds that matter.
+        if self.logged_digest.is_some() {
             return Ok(());
+        }
+        let Some(hash) = self.capture(mark)? else { return Ok(()) };
+
+        if self.host.spawn(hash).is_err() {
+            let failed = StandingEvent::Hashed { summary: None, copy: None, cost: Duration::ZERO };
+            self.machine.standing.step(failed);
+        }
+        Ok(())
+    }
+
+    /// Hashes the state at the mark of the node's last report. No later entry is applied meanwhile, so no read sees
+    /// a state that fails this check.
+    pub(in crate::machine) fn check_replay(&mut self, mark: EntryId) -> Result<(), String> {
+        let Some(logged) = self.logged_digest.take() else { return Ok(()) };
+        let Some(hash) = self.capture(mark)? else { return Ok(()) };
+        hash();
+
+        if !self.machine.has_lost_fields() {
+            self.machine.standing.step(StandingEvent::Replayed(logged.summary));
+        }
+        Ok(())
+    }
+
+    /// Returns the work that hashes the state, and gives the result to the standing. `None` if no digest is wanted.
+    fn capture(
+        &mut self,
+        mark: EntryId,
+    ) -> Result<Option<impl FnOnce() + Send + use<M, H>>, String> {
+        let standing = Arc::clone(&self.machine.standing);
+        if !self.machine.is_at_comparable_level() || !standing.look(Standing::wants_digest) {
+            return Ok(None);
         }
         if self.machine.is_durable() {
             self.commit(mark)?;
@@ -57,72 +98,42 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         let since =
             move |began: Instant| Duration::from_nanos(clock.now().0.saturating_sub(began.0));
         let began = self.stalls.clock.now();
-        let Some(hash) = self.machine.capture_for_digest() else { return Ok(()) };
+        let Some(hash) = self.machine.capture_for_digest() else { return Ok(None) };
         let capturing = since(began) * WEIGHT_OF_CAPTURE;
 
-        let has_failed_before = standing.now().has_failed_to_hash();
+        let has_failed_before = standing.look(Standing::has_failed_to_hash);
         standing.step(StandingEvent::Hashing);
         self.stalls.progress.advance();
 
         let stalls = Arc::clone(&self.stalls);
         let alive = self.snapshots.alive.clone();
-        let started = self.host.spawn(move || {
+        Ok(Some(move || {
             let began = stalls.clock.now();
-            let digest = catch_unwind(AssertUnwindSafe(|| hash(&|| !stalls.has_stopped())))
+            let hashed = catch_unwind(AssertUnwindSafe(|| hash(&|| !stalls.has_stopped())))
                 .unwrap_or_else(|_| Err("the state machine has panicked".to_owned()));
 
-            if let Err(why) = &digest
+            if let Err(why) = &hashed
                 && !has_failed_before
                 && !stalls.has_stopped()
             {
                 warn!(why, "the node cannot hash its state, so that state is not compared");
             }
-            standing.step(StandingEvent::Hashed(digest.ok(), capturing + since(began)));
+
+            let (summary, copy) = hashed.ok().unzip();
+            let copy = copy.flatten().map(Arc::new);
+            standing.step(StandingEvent::Hashed { summary, copy, cost: capturing + since(began) });
             drop(alive);
-        });
-
-        if started.is_err() {
-            self.machine.standing.step(StandingEvent::Hashed(None, capturing));
-        }
-        Ok(())
+        }))
     }
+}
 
-    /// Exports a state that differs, before a peer's snapshot replaces it. The node cannot refuse that snapshot,
-    /// because a quorum may need its log.
-    pub(in crate::machine) fn save_differing_state(&mut self) -> Result<(), String> {
-        let since = self.machine.standing.now().differs_since;
-        let last = self.last.filter(|last| last.index > Index::ZERO);
-        let Some((since, last)) = since.zip(last) else { return Ok(()) };
-        let Some(directory) = &self.machine.standing.directory else {
-            warn!("a peer's snapshot replaces this node's state, which differs");
-            return Ok(());
-        };
-
-        let file = directory.join(format!("differing-{since}.export"));
-        if file.exists() {
-            return Ok(());
-        }
-        if self.can_commit && self.machine.is_durable() {
-            self.commit(last)?;
-        }
-
-        let head = ExportHead { last, level: *self.machine.level().borrow() };
-        let goes_on = || {
-            self.stalls.progress.advance();
-            true
-        };
-        match export::save(&file, head, self.machine.machine.snapshot(), goes_on) {
-            Ok(()) => warn!(
-                file = %file.display(),
-                "a peer's snapshot replaces this node's state, which differs, and is saved as an export"
-            ),
-            Err(error) => warn!(
-                %error,
-                "a peer's snapshot replaces this node's state, which differs, and cannot be saved"
-            ),
-        }
-        Ok(())
-    }
+fn digest_work(
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
+) -> DigestWork {
+    Box::new(|is_wanted| {
+        let digest = hash_bytes(write, is_wanted).map_err(|why| why.to_string())?;
+        Ok((Summary { digest, form: 0 }, None))
+    })
 }
 
 fn hash_bytes(

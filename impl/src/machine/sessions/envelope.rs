@@ -93,7 +93,7 @@ pub(crate) fn first_state(state: &[u8]) -> Payload {
     [state, FIRST_STATE].concat().into()
 }
 
-/// Encodes an entry of the comparison. It needs the library's level 2.
+/// Encodes an entry of the comparison. It needs the library's level 2 or 3.
 pub(crate) fn comparison(entry: &[u8]) -> Payload {
     with_trailer(entry.to_vec(), &[], COMPARISON)
 }

@@ -30,6 +30,7 @@ use self::long_answers::LongAnswers;
 use self::pieces::{Pieces, UnfinishedCommands};
 use self::table::{Admission, SessionTable};
 use crate::machine::checkpoint::StoreOwner;
+use crate::machine::comparison::dropped_fields::DroppedFields;
 use crate::machine::comparison::standing::{SharedStanding, StandingEvent};
 use crate::machine::comparison::{Comparison, ComparisonEntry};
 use crate::machine::errors::ProposeError;
@@ -96,6 +97,10 @@ pub(crate) struct Sessions<M> {
     pub(super) owner: Option<StoreOwner>,
     pub(super) replaced: Option<ReplacedState>,
     pub(crate) standing: Arc<SharedStanding>,
+    /// The fields that the restored snapshot lacks.
+    lost_fields: DroppedFields,
+    /// Whether the machine is durable, and its snapshots can serve as digests.
+    pub(super) has_canonical_store: bool,
     /// No snapshot has the state before entry 1, so the next batch must bring one.
     pub(super) owes_snapshot: bool,
     pub(super) machine: M,
@@ -110,7 +115,7 @@ struct UnappliedCommands<'a> {
 }
 
 impl<M: StateMachine> Sessions<M> {
-    pub(crate) fn new(machine: M, limits: SessionLimits) -> Sessions<M> {
+    pub(crate) fn new(mut machine: M, limits: SessionLimits) -> Sessions<M> {
         if let Some(typed) = machine.typed_parts() {
             typed.set_level(ClusterLevel::default());
         }
@@ -125,6 +130,8 @@ impl<M: StateMachine> Sessions<M> {
             owner: None,
             replaced: None,
             standing: Arc::default(),
+            lost_fields: DroppedFields::default(),
+            has_canonical_store: machine.durable_state().is_some_and(|it| it.has_canonical_snapshots()),
             owes_snapshot: false,
             machine,
         }
@@ -174,9 +181,22 @@ impl<M: StateMachine> Sessions<M> {
         self.level.subscribe()
     }
 
-    /// Whether the cluster has the newest level that this program knows.
-    pub(super) fn is_at_known_level(&self) -> bool {
-        *self.level.borrow() == self.known
+    pub(super) fn is_at_comparable_level(&self) -> bool {
+        self.level.borrow().allows_comparison(self.known, self.typed_parts().is_some())
+    }
+
+    /// The fields that a member may have, and that this node's value lacks.
+    pub(super) fn dropped_fields(&self) -> DroppedFields {
+        let mut fields = self.lost_fields.clone();
+        if let Some(typed) = self.typed_parts() {
+            fields.add(typed.dropped_fields(), typed.level);
+        }
+        fields.at(*self.level.borrow())
+    }
+
+    /// Whether the value has come from a snapshot that lacks such fields.
+    pub(super) fn has_lost_fields(&self) -> bool {
+        !self.lost_fields.at(*self.level.borrow()).is_empty()
     }
 
     /// Follows the long commands that lack pieces.
@@ -363,13 +383,15 @@ impl<M: StateMachine> Sessions<M> {
     /// Captures everything but the state machine.
     pub(super) fn capture(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + use<M> {
         let level = *self.level.borrow();
-        let comparison = self.standing.now().comparison;
+        let comparison = self.standing.comparison();
+        let dropped_fields = self.dropped_fields();
         let table = self.table.clone();
         let pieces = self.pieces.clone();
 
         move |out: &mut dyn Write| {
             level.write(out)?;
             comparison.write(out)?;
+            dropped_fields.write(out)?;
             table.write(out)?;
             pieces.write(out)
         }
@@ -385,8 +407,10 @@ impl<M: StateMachine> Sessions<M> {
     pub(super) fn restore_own(&mut self, state: &mut dyn Read) -> io::Result<()> {
         let (level, state) = ClusterLevel::read(state)?;
         self.raise(level).map_err(io::Error::other)?;
-        let (comparison, mut state) = Comparison::read(state)?;
+        let (comparison, state) = Comparison::read(state)?;
         self.standing.step(StandingEvent::Restored(comparison));
+        let (lost_fields, mut state) = DroppedFields::read(state)?;
+        self.lost_fields = lost_fields;
 
         self.table = SessionTable::read(self.table.limits(), &mut state)?;
         self.pieces = Pieces::read(&mut state)?;
