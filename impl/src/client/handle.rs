@@ -65,7 +65,7 @@ impl Handle {
     /// # Errors
     /// [`ProposeError`] says whether the command may have been applied, and what to do next.
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Applied, ProposeError> {
-        let _in_flight = self.shared.proposer.writes.begin()?;
+        let _in_flight = self.shared.proposer.begin_write()?;
         let entry = sessions::plain(command.into());
         self.propose_entry(entry, &BegunCommand::default(), None).await
     }

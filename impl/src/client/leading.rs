@@ -87,7 +87,7 @@ impl Handle {
         term: Term,
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
-        let _in_flight = self.shared.proposer.writes.begin()?;
+        let _in_flight = self.shared.proposer.begin_write()?;
         self.settle_in(term, command.into()).await
     }
 

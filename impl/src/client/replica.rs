@@ -209,7 +209,7 @@ impl<S: State> Replica<S> {
         command: S::Command,
         only_in: Option<Term>,
     ) -> Result<S::Answer, ReplicaError> {
-        let _in_flight = self.handle().shared.proposer.writes.begin().map_err(explain)?;
+        let _in_flight = self.handle().shared.proposer.begin_write().map_err(explain)?;
         let deadline = Instant::now() + self.timeout;
         let level = S::level(&command);
         let bytes = encode_command::<S>(command).map_err(ReplicaError::BadCommand)?;

@@ -1,26 +1,22 @@
 //! Client sessions: a command is applied exactly once, however often the client sends it.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
-use quorate_spec::EntryId;
-use tokio::sync::Semaphore;
+use quorate_sync::{SessionWindow, WindowGate, WindowPlace, WriteInFlight};
 use tokio::time::timeout_at;
 
 use crate::client::handle::Handle;
 use crate::client::long_commands::BegunCommand;
 use crate::client::retry::{on_runtime_clock, retry};
 use crate::driver::clients::reads::ReadLevel;
+use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
-use crate::machine::in_flight::WriteInFlight;
-use crate::machine::sessions::long_answers::{AnswerKeeper, AnswerSubscription, LongAnswers};
+use crate::machine::sessions::long_answers::{AnswerSubscription, LongAnswers};
 use crate::machine::sessions::{self, CommandName, SessionId};
-use crate::machine::{Applied, Response};
 use crate::runtime::limits::SessionLimits;
-use crate::runtime::lock::lock;
 
 /// A session with the cluster. Its commands can go through the [`Handle`] of any node.
 ///
@@ -44,69 +40,8 @@ use crate::runtime::lock::lock;
 /// ```
 pub struct Session {
     id: SessionId,
-    serials: Arc<Mutex<Serials>>,
+    window: Arc<SessionWindow<Applied>>,
     _subscription: AnswerSubscription,
-}
-
-/// The numbers of the commands that the client may still send.
-struct Serials {
-    next: u64,
-    /// Sorted by number. Each command that lacks room has a gate without permits. Closing the gate wakes all its senders.
-    open: VecDeque<(u64, Option<Arc<Semaphore>>)>,
-    /// How many numbers the nodes accept, from the oldest open one.
-    window: u64,
-    /// The answers of open commands that are too long for the cluster's table. So there are at most `window`.
-    long_answers: BTreeMap<u64, Applied>,
-}
-
-impl AnswerKeeper for Mutex<Serials> {
-    fn keep(&self, serial: u64, entry: EntryId, response: &Response) {
-        let mut serials = lock(self);
-        if serials.place_of(serial).is_some() {
-            serials.long_answers.insert(serial, Applied { entry, response: response.clone() });
-        }
-    }
-}
-
-impl Serials {
-    fn oldest(&self) -> u64 {
-        self.open.front().map_or(self.next, |(serial, _)| *serial)
-    }
-
-    /// The first number that the nodes would refuse. It never falls.
-    fn end_of_room(&self) -> u64 {
-        self.oldest().saturating_add(self.window)
-    }
-
-    /// Ends a number, and wakes the commands that have room now.
-    fn close(&mut self, serial: u64) {
-        let end_before = self.end_of_room();
-        let Some(place) = self.place_of(serial) else { return };
-        self.open.remove(place);
-        self.long_answers.remove(&serial);
-
-        let some_lacked_room = self.next > end_before;
-        if some_lacked_room {
-            let end = self.end_of_room();
-            let first = self.open.partition_point(|(serial, _)| *serial < end_before);
-            let admitted = self.open.range_mut(first..).take_while(|(serial, _)| *serial < end);
-            for gate in admitted.filter_map(|(_, gate)| gate.take()) {
-                gate.close();
-            }
-        }
-    }
-
-    /// Commands usually end in their order.
-    fn place_of(&self, serial: u64) -> Option<usize> {
-        match self.open.front() {
-            Some((oldest, _)) if *oldest == serial => Some(0),
-            _ => self.open.binary_search_by_key(&serial, |(serial, _)| *serial).ok(),
-        }
-    }
-
-    fn gate(&self, serial: u64) -> Option<Arc<Semaphore>> {
-        self.open[self.place_of(serial)?].1.clone()
-    }
 }
 
 /// A numbered command. You can send it any number of times, and it is applied once. Drop it when
@@ -122,12 +57,8 @@ pub struct Numbered<'s> {
 
 impl Session {
     pub(crate) fn new(id: SessionId, limits: SessionLimits, answers: &Arc<LongAnswers>) -> Session {
-        let window = limits.open_commands.max(1) as u64;
-        let serials =
-            Serials { next: 1, open: VecDeque::new(), window, long_answers: BTreeMap::new() };
-        let serials = Arc::new(Mutex::new(serials));
-        let keeper = Arc::downgrade(&serials);
-        Session { id, serials, _subscription: answers.subscribe(id, keeper) }
+        let window = Arc::new(SessionWindow::new(limits.open_commands.max(1) as u64));
+        Session { id, _subscription: answers.subscribe(id, &window), window }
     }
 
     /// The session's id.
@@ -149,7 +80,7 @@ impl Session {
         handle: &Handle,
         command: impl Into<Vec<u8>>,
     ) -> Result<Applied, ProposeError> {
-        let _in_flight = handle.shared.proposer.writes.begin()?;
+        let _in_flight = handle.shared.proposer.begin_write()?;
         self.number(command).settle(handle, None).await
     }
 
@@ -171,14 +102,7 @@ impl Session {
     /// Numbers a command. Use this instead of [`Session::propose`] to control each attempt
     /// yourself.
     pub fn number(&self, command: impl Into<Vec<u8>>) -> Numbered<'_> {
-        let mut serials = self.serials();
-        let serial = serials.next;
-        let has_room = serial < serials.end_of_room();
-        let gate = if has_room { None } else { Some(Arc::new(Semaphore::new(0))) };
-
-        serials.next += 1;
-        serials.open.push_back((serial, gate));
-        self.resume(serial, command.into(), 0)
+        self.resume(self.window.take(), command.into(), 0)
     }
 
     /// Ends the session. The cluster forgets it, and applies none of its commands any more.
@@ -194,25 +118,16 @@ impl Session {
 
     /// How many numbers must end before a new command has room.
     pub(super) fn backlog(&self) -> u64 {
-        let serials = self.serials();
-        (serials.next + 1).saturating_sub(serials.end_of_room())
+        self.window.backlog()
     }
 
     /// Takes the next number, if the cluster has room for its command now. [`Session::release`] gives it back.
     pub(super) fn try_name(&self) -> Option<CommandName> {
-        let mut serials = self.serials();
-        let serial = serials.next;
-        if serial >= serials.end_of_room() {
-            return None;
-        }
-
-        serials.next += 1;
-        serials.open.push_back((serial, None));
-        Some(CommandName { session: self.id, serial, open_from: serials.oldest() })
+        self.window.try_take().map(|place| self.name(place))
     }
 
     pub(super) fn release(&self, serial: u64) {
-        self.serials().close(serial);
+        self.window.release(serial);
     }
 
     /// The command with this number, after so many attempts that may have been applied.
@@ -231,8 +146,8 @@ impl Session {
         }
     }
 
-    fn serials(&self) -> MutexGuard<'_, Serials> {
-        lock(&self.serials)
+    fn name(&self, WindowPlace { serial, open_from }: WindowPlace) -> CommandName {
+        CommandName { session: self.id, serial, open_from }
     }
 }
 
@@ -254,7 +169,7 @@ impl Numbered<'_> {
     fn begin<'a>(&self, handle: &'a Handle) -> Result<WriteInFlight<'a>, ProposeError> {
         let refusal =
             |error| if self.open_attempts() == 0 { error } else { ProposeError::Unsettled };
-        handle.shared.proposer.writes.begin().map_err(refusal)
+        handle.shared.proposer.begin_write().map_err(refusal)
     }
 
     /// Waits for room in the session. Then sends the command until its outcome is known, or until the deadline.
@@ -263,8 +178,7 @@ impl Numbered<'_> {
         handle: &Handle,
         deadline: Option<tokio::time::Instant>,
     ) -> Result<Applied, ProposeError> {
-        let gate = self.session.serials().gate(self.serial);
-        if let Some(gate) = gate {
+        if let Some(gate) = self.session.window.gate(self.serial) {
             handle.check_proposer(None)?;
             let room = Box::pin(await_room(handle, &gate));
             match deadline {
@@ -294,7 +208,7 @@ impl Numbered<'_> {
     }
 
     async fn attempt(&self, handle: &Handle) -> Result<Applied, ProposeError> {
-        let Some(name) = self.name() else {
+        let Some(place) = self.session.window.place(self.serial) else {
             handle.check_proposer(None)?;
             // A caller's loop must let the older commands go on.
             tokio::task::yield_now().await;
@@ -303,7 +217,7 @@ impl Numbered<'_> {
 
         // Count the attempt first: if its future is dropped, the attempt stays open.
         self.open_attempts.fetch_add(1, Ordering::SeqCst);
-        let entry = sessions::named(name, &self.command);
+        let entry = sessions::named(self.session.name(place), &self.command);
         match handle.propose_entry(entry, &self.begun, None).await {
             // This is rare. Without the box, every write would carry the future of a read.
             Err(ProposeError::AnswerNotKept) => Box::pin(self.own_answer(handle)).await,
@@ -313,7 +227,7 @@ impl Numbered<'_> {
 
     /// The answer that this process has computed for an earlier attempt.
     async fn own_answer(&self, handle: &Handle) -> Result<Applied, ProposeError> {
-        let kept = || self.session.serials().long_answers.get(&self.serial).cloned();
+        let kept = || self.session.window.answer(self.serial);
         if let Some(applied) = kept() {
             return Ok(applied);
         }
@@ -321,19 +235,6 @@ impl Numbered<'_> {
         // The refusal may have come from a leader that is ahead of this node.
         let _ = handle.catch_up(ReadLevel::ReadIndex).await;
         kept().ok_or(ProposeError::AnswerNotKept)
-    }
-
-    /// The name under which the command is sent now. `None` if the nodes would refuse its number.
-    fn name(&self) -> Option<CommandName> {
-        let serials = self.session.serials();
-        if self.serial >= serials.end_of_room() {
-            return None;
-        }
-        Some(CommandName {
-            session: self.session.id,
-            serial: self.serial,
-            open_from: serials.oldest(),
-        })
     }
 
     /// Closes the attempt if its error says that nothing happened. Returns an error that is true of all attempts.
@@ -344,11 +245,11 @@ impl Numbered<'_> {
     }
 }
 
-/// Waits until the gate of a command is closed, which means that the command has room.
-async fn await_room(handle: &Handle, gate: &Semaphore) -> Result<(), ProposeError> {
+/// Waits until the command has room, or the node stops.
+async fn await_room(handle: &Handle, gate: &WindowGate) -> Result<(), ProposeError> {
     tokio::select! {
         biased;
-        _closed = gate.acquire() => Ok(()),
+        () = gate.opened() => Ok(()),
         () = handle.shared.proposer.closed() => Err(ProposeError::Stopped),
     }
 }

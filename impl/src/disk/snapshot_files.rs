@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, mpsc};
+use std::sync::{Arc, MutexGuard, mpsc};
 use std::thread;
 
 use quorate_spec::{EntryId, Index, Term};
+use quorate_sync::FileIndex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::disk::device::{DiskFile, DiskFolder};
@@ -20,7 +21,6 @@ use crate::disk::error::OpenError;
 use crate::disk::format::{put, put_id};
 use crate::disk::log_writer::Job;
 use crate::runtime::background::{BYTES_PER_PAUSE, is_slow, pause};
-use crate::runtime::lock::lock;
 use crate::storage::StorageError;
 use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::record::MachineState;
@@ -36,12 +36,10 @@ pub(crate) struct SnapshotFiles<D> {
     pub(super) disk: D,
     seed: u64,
     pub(super) space: Arc<Space>,
-    /// Locked while a list is written or checked.
-    listing: Mutex<()>,
     /// Why the snapshot with which the log begins was not found.
     pub(super) loss: Option<(PathBuf, String)>,
     pub(crate) chunks: ChunkStore,
-    states: Mutex<SnapshotIndex>,
+    states: FileIndex<SnapshotIndex>,
 }
 
 #[derive(Debug, Default)]
@@ -83,10 +81,9 @@ impl<D: DiskFolder> SnapshotFiles<D> {
             disk,
             seed,
             space,
-            listing: Mutex::default(),
             loss: None,
             chunks: ChunkStore::on(Arc::new(folder), D::CHUNK, present),
-            states: Mutex::default(),
+            states: FileIndex::default(),
         };
         if list.is_some() {
             snapshots.recover(base)?;
@@ -164,16 +161,17 @@ impl<D: DiskFolder> SnapshotFiles<D> {
 
     /// Compares the list of a durable snapshot with what it should be, and returns its length.
     pub(super) fn check_list(&self, last: EntryId) -> io::Result<u64> {
-        let _listing = lock(&self.listing);
-        let Some(state) = self.durable().into_iter().find(|state| state.last == last) else {
-            return Ok(0);
-        };
+        self.states.check(|| {
+            let Some(state) = self.durable().into_iter().find(|state| state.last == last) else {
+                return Ok(0);
+            };
 
-        let list = read_file(&self.disk, &name(last))?;
-        if list != self.list_of(last, state.bytes.chunks()) {
-            return Err(damaged("it is not the list of a whole snapshot"));
-        }
-        Ok(list.len() as u64)
+            let list = read_file(&self.disk, &name(last))?;
+            if list != self.list_of(last, state.bytes.chunks()) {
+                return Err(damaged("it is not the list of a whole snapshot"));
+            }
+            Ok(list.len() as u64)
+        })
     }
 
     /// The chunks that have a file.
@@ -192,18 +190,16 @@ impl<D: DiskFolder> SnapshotFiles<D> {
             return Err(io::Error::new(io::ErrorKind::NotFound, what));
         }
 
-        let listing = lock(&self.listing);
-        self.save(last, &chunks)?;
-
-        let mut states = self.lock();
-        states.written.insert(last.index);
-        // The log may have gone on, or may have got another snapshot at this index.
-        let held = states.held.get_mut(&last.index).filter(|held| held.last == last);
-        if let Some(held) = held {
-            held.bytes = StateBytes::of(chunks);
-        }
-        let first_needed = states.first_needed;
-        drop((states, listing));
+        let save = || self.save(last, &chunks).map(|()| chunks);
+        let first_needed = self.states.write(save, |states, chunks| {
+            states.written.insert(last.index);
+            // The log may have gone on, or may have got another snapshot at this index.
+            let held = states.held.get_mut(&last.index).filter(|held| held.last == last);
+            if let Some(held) = held {
+                held.bytes = StateBytes::of(chunks);
+            }
+            states.first_needed
+        })?;
 
         self.remove_lists_before(first_needed);
         self.chunks.sweep();
@@ -251,8 +247,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
     }
 
     fn lock(&self) -> MutexGuard<'_, SnapshotIndex> {
-        // No code panics while it holds this lock.
-        lock(&self.states)
+        self.states.lock()
     }
 
     /// Writes the list of chunks. The snapshot is durable when this returns.

@@ -8,7 +8,6 @@ pub(crate) mod durable;
 pub(crate) mod errors;
 pub(crate) mod export;
 pub(crate) mod first_state;
-pub(crate) mod in_flight;
 pub(crate) mod level;
 pub(crate) mod outcomes;
 pub(crate) mod pending;

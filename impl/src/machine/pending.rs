@@ -5,12 +5,12 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use quorate_spec::{EntryId, Index, Node, NodeId, Proposed, ReadView, Term};
+use quorate_sync::{WriteInFlight, WritesInFlight};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
-use crate::machine::in_flight::WritesInFlight;
 use crate::machine::sessions::{command_end, command_length, is_known, pieces};
 use crate::runtime::limits::Limits;
 use crate::storage::record::Payload;
@@ -223,6 +223,11 @@ impl Proposer {
     /// Waits until the node has stopped accepting proposals for good.
     pub(crate) async fn closed(&self) {
         self.proposals.closed().await;
+    }
+
+    /// Counts a caller's write, so that a shutdown lets it finish. Fails once the shutdown has begun.
+    pub(crate) fn begin_write(&self) -> Result<WriteInFlight<'_>, ProposeError> {
+        self.writes.begin().ok_or(ProposeError::Stopped)
     }
 
     /// The bytes of all waiting commands.

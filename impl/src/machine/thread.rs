@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use quorate_spec::{EntryId, Index};
-use quorate_sync::Published;
+use quorate_sync::{MachineProgress, Published};
 use tokio::sync::watch;
 use tracing::{error, warn};
 
@@ -24,7 +24,7 @@ use crate::machine::{Applied, StateMachine};
 use crate::runtime::clock::span;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::MachineState;
-use crate::telemetry::health::{MachineProgress, Stalls};
+use crate::telemetry::health::Stalls;
 
 /// Whether a peer's wish for a snapshot with data is open.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]

@@ -1,9 +1,8 @@
 //! Provides the time to a node. Time is an input of the protocol.
 
-#[cfg(target_os = "linux")]
-use std::sync::atomic::{AtomicI64, Ordering};
-
 use quorate_spec::{Duration, Instant};
+#[cfg(target_os = "linux")]
+use quorate_sync::{LEASE_CLOCK, SystemClock};
 #[cfg(target_os = "linux")]
 use rustix::time::{ClockId, clock_gettime};
 
@@ -48,9 +47,12 @@ impl MonotonicClock {
 #[cfg(target_os = "linux")]
 impl Clock for MonotonicClock {
     fn now(&self) -> Instant {
-        static SUSPENDED: AtomicI64 = AtomicI64::new(i64::MIN);
-        unslewed(&SUSPENDED, |id| {
-            let at = clock_gettime(id);
+        LEASE_CLOCK.now(|clock| {
+            let at = clock_gettime(match clock {
+                SystemClock::Boottime => ClockId::Boottime,
+                SystemClock::Monotonic => ClockId::Monotonic,
+                SystemClock::Raw => ClockId::MonotonicRaw,
+            });
             // The time since boot fits: 2^63 ns are 292 years.
             at.tv_sec.saturating_mul(1_000_000_000).saturating_add(at.tv_nsec)
         })
@@ -74,23 +76,6 @@ pub(crate) fn processor_time_of<T>(work: impl FnOnce() -> T) -> (T, std::time::D
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn processor_time_of<T>(work: impl FnOnce() -> T) -> (T, std::time::Duration) {
     (work(), std::time::Duration::ZERO)
-}
-
-/// Adds the suspended time to the raw clock. `Boottime` and `Monotonic` are slewed alike, and only the
-/// first counts a suspension. So their difference is the suspended time.
-///
-/// Reading `Boottime` first can only underestimate the difference, and `suspended` keeps the largest
-/// one. So a delay between the readings moves the result neither back nor into the future.
-#[cfg(target_os = "linux")]
-fn unslewed(suspended: &AtomicI64, mut read: impl FnMut(ClockId) -> i64) -> Instant {
-    let seen = read(ClockId::Boottime).saturating_sub(read(ClockId::Monotonic));
-    let known = suspended.load(Ordering::Acquire);
-    // Lease reads on many threads would contend for a write, so nearly all calls only read.
-    if seen > known {
-        suspended.fetch_max(seen, Ordering::AcqRel);
-    }
-    let now = read(ClockId::MonotonicRaw).saturating_add(seen.max(known));
-    Instant(u64::try_from(now).unwrap_or(0))
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -117,43 +102,4 @@ pub fn span(duration: std::time::Duration) -> Duration {
 /// early; even then, the step would find nothing due and the driver would sleep again.
 pub(crate) fn until(deadline: Instant, now: Instant) -> std::time::Duration {
     std::time::Duration::from_nanos(deadline.0.saturating_sub(now.0))
-}
-
-#[cfg(all(test, target_os = "linux"))]
-mod tests {
-    use super::*;
-
-    const SECOND: i64 = 1_000_000_000;
-
-    /// The clock of a machine that was awake and suspended for so long, and whose slewed clocks lose a
-    /// twelfth. Each reading takes `delay`.
-    fn now(kept: &AtomicI64, mut awake: i64, suspended: i64, delay: i64) -> i64 {
-        let now = unslewed(kept, |id| {
-            let (raw, slewed) = (awake, awake - awake / 12);
-            awake += delay;
-            match id {
-                ClockId::MonotonicRaw => raw,
-                ClockId::Monotonic => slewed,
-                _ => slewed + suspended,
-            }
-        });
-        now.0 as i64
-    }
-
-    #[test]
-    fn the_clock_ignores_slewing_and_counts_a_suspension() {
-        let kept = AtomicI64::new(i64::MIN);
-        assert_eq!(now(&kept, 12 * SECOND, 0, 0), 12 * SECOND);
-        assert_eq!(now(&kept, 24 * SECOND, 0, 0), 24 * SECOND);
-        assert_eq!(now(&kept, 24 * SECOND, 100 * SECOND, 0), 124 * SECOND);
-    }
-
-    #[test]
-    fn a_delay_between_the_readings_gives_a_time_during_the_call() {
-        let kept = AtomicI64::new(i64::MIN);
-        let first = now(&kept, 12 * SECOND, 100 * SECOND, SECOND);
-        assert!((112 * SECOND..=114 * SECOND).contains(&first), "{first}");
-        assert_eq!(now(&kept, 14 * SECOND, 100 * SECOND, 0), 114 * SECOND);
-        assert_eq!(now(&kept, 14 * SECOND, 100 * SECOND, SECOND), 116 * SECOND);
-    }
 }

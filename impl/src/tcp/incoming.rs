@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
+use quorate_sync::SeatGuard;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
@@ -22,7 +23,6 @@ use super::introductions;
 use super::limits::NetLimits;
 use super::peer::write;
 use super::peer_verification::{VerificationFailure, disowned, meet};
-use super::seats::SeatGuard;
 use super::shared::{Duplex, Stream, TransportState};
 use super::snapshot;
 use super::tls::{self, Security};
@@ -36,7 +36,7 @@ struct Visitor {
     stream: Stream,
     version: u8,
     greeting: Greeting,
-    seat: SeatGuard,
+    seat: SeatGuard<(NodeId, Purpose)>,
     /// Its place among the strangers, if its address is unknown.
     stranger: Option<OwnedSemaphorePermit>,
 }
@@ -146,7 +146,7 @@ async fn welcome(
             let id = greeting.sender.id;
             // Takes the seat first, because an earlier connection of the same node then frees its
             // place.
-            let seat = shared.seats.take(id, greeting.purpose).await;
+            let seat = shared.seats.take((id, greeting.purpose)).await;
 
             let mut stranger = None;
             if !shared.book.is_named(id) {

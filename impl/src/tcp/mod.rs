@@ -60,7 +60,6 @@ mod revocation;
 #[cfg(test)]
 mod samples;
 pub(crate) mod screen;
-mod seats;
 mod shared;
 mod signed;
 mod snapshot;

@@ -139,7 +139,7 @@ impl Peer {
     /// The connection for packets to the peer, or else from it, if that has been missing for long.
     pub(crate) fn outage(&self, shared: &TransportState) -> Option<LinkTrouble> {
         let me = shared.me.id;
-        let is_heard = shared.seats.connection(self.id, Purpose::Messages).is_some();
+        let is_heard = shared.seats.is_taken((self.id, Purpose::Messages));
         let (sender, receiver, fault) = match self.shown_status(shared).link {
             LinkState::Down(fault) => (me, self.id, Some(fault)),
             LinkState::Connected(_) if !is_heard => (self.id, me, None),

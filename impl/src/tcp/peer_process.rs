@@ -99,12 +99,12 @@ impl PeerProcess {
     /// Whether the peer's own connection ends too. All its packets are in the inbox then. If that connection
     /// stays, the peer lives, and a firewall has refused the attempt.
     async fn has_stopped_sending(&self, shared: &TransportState) -> bool {
-        let connection = || shared.seats.connection(self.peer, Purpose::Messages);
-        if let Some(mut open) = connection() {
+        let seat = (self.peer, Purpose::Messages);
+        if let Some(end) = shared.seats.disconnection(seat) {
             // The next attempt looks again.
-            let _ = timeout(shared.limits.first_backoff, open.changed()).await;
+            let _ = timeout(shared.limits.first_backoff, end).await;
         }
-        connection().is_none()
+        !shared.seats.is_taken(seat)
     }
 
     fn report(&self, shared: &TransportState) {

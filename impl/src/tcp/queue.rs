@@ -1,12 +1,11 @@
 //! A queue of packets or letters for one peer.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard};
 
-use tokio::sync::{Notify, watch};
+use quorate_sync::AwaitedValue;
+use tokio::sync::watch;
 
 use super::limits::NetLimits;
-use crate::runtime::lock::lock;
 use crate::transport::inbox::Weighed;
 
 /// A bounded queue that never blocks. It drops what does not fit. It also drops everything while
@@ -14,8 +13,7 @@ use crate::transport::inbox::Weighed;
 /// still matters.
 #[derive(Debug)]
 pub(crate) struct SendQueue<T> {
-    waiting: Mutex<SendBacklog<T>>,
-    came: Notify,
+    waiting: AwaitedValue<SendBacklog<T>>,
     most: usize,
     most_bytes: usize,
 }
@@ -45,8 +43,7 @@ impl<T: Weighed> SendQueue<T> {
         let waiting =
             SendBacklog { items: VecDeque::new(), bytes: 0, connection: None, dropped: 0 };
         SendQueue {
-            waiting: Mutex::new(waiting),
-            came: Notify::new(),
+            waiting: AwaitedValue::new(waiting),
             most: limits.queued_packets,
             most_bytes: limits.queued_bytes,
         }
@@ -54,65 +51,52 @@ impl<T: Weighed> SendQueue<T> {
 
     /// Adds the item, or drops it. Returns whether the item may arrive.
     pub(crate) fn put(&self, item: T) -> bool {
-        let mut waiting = self.lock();
         let bytes = item.bytes();
+        self.waiting.change(|waiting| {
+            // An item above the limit may wait alone. Otherwise it could never be sent.
+            let fits = waiting.items.len() < self.most && waiting.bytes + bytes <= self.most_bytes;
+            let has_room = fits || waiting.items.is_empty();
+            if waiting.connection.is_none() || !has_room {
+                waiting.dropped += 1;
+                return false;
+            }
 
-        // An item above the limit may wait alone. Otherwise it could never be sent.
-        let fits = waiting.items.len() < self.most && waiting.bytes + bytes <= self.most_bytes;
-        let has_room = fits || waiting.items.is_empty();
-        if waiting.connection.is_none() || !has_room {
-            waiting.dropped += 1;
-            return false;
-        }
-
-        waiting.items.push_back(item);
-        waiting.bytes += bytes;
-        drop(waiting);
-
-        self.came.notify_one();
-        true
+            waiting.items.push_back(item);
+            waiting.bytes += bytes;
+            true
+        })
     }
 
     /// Whether the queue is more than an eighth full. An eighth keeps the connection busy, and leaves
     /// room for heartbeats and votes.
     pub(crate) fn is_congested(&self) -> bool {
-        let waiting = self.lock();
-        waiting.bytes > self.most_bytes / 8 || waiting.items.len() > self.most / 8
+        let QueueLevel { items, bytes, .. } = self.counts();
+        bytes > self.most_bytes / 8 || items > self.most / 8
     }
 
     /// Opens the queue until the returned value is dropped.
     pub(crate) fn open(&self) -> OpenQueue<'_, T> {
-        self.lock().connection = Some(watch::Sender::new(()));
+        self.waiting.quietly(|waiting| waiting.connection = Some(watch::Sender::new(())));
         OpenQueue(self)
     }
 
     /// Watches the current connection, whose end closes the returned channel. `None` if there is no
     /// connection.
     pub(crate) fn connection(&self) -> Option<watch::Receiver<()>> {
-        self.lock().connection.as_ref().map(watch::Sender::subscribe)
+        self.waiting.quietly(|waiting| waiting.connection.as_ref().map(watch::Sender::subscribe))
     }
 
     /// Waits for items. Returns the first one, and as many more as fit into `bytes`.
     pub(crate) async fn take(&self, bytes: usize) -> Vec<T> {
-        loop {
-            let taken = self.lock().take(bytes);
-            if !taken.is_empty() {
-                return taken;
-            }
-            self.came.notified().await;
-        }
+        self.waiting.wait_for(|waiting| Some(waiting.take(bytes)).filter(|it| !it.is_empty())).await
     }
 
     pub(crate) fn counts(&self) -> QueueLevel {
-        let waiting = self.lock();
-        let SendBacklog { bytes, dropped, .. } = *waiting;
-        QueueLevel { items: waiting.items.len(), bytes, dropped }
-    }
-}
-
-impl<T> SendQueue<T> {
-    fn lock(&self) -> MutexGuard<'_, SendBacklog<T>> {
-        lock(&self.waiting)
+        self.waiting.quietly(|waiting| QueueLevel {
+            items: waiting.items.len(),
+            bytes: waiting.bytes,
+            dropped: waiting.dropped,
+        })
     }
 }
 
@@ -138,11 +122,12 @@ pub(crate) struct OpenQueue<'a, T>(&'a SendQueue<T>);
 
 impl<T> Drop for OpenQueue<'_, T> {
     fn drop(&mut self) {
-        let mut waiting = self.0.lock();
-        waiting.dropped += waiting.items.len() as u64;
-        waiting.items.clear();
-        waiting.bytes = 0;
-        waiting.connection = None;
+        self.0.waiting.quietly(|waiting| {
+            waiting.dropped += waiting.items.len() as u64;
+            waiting.items.clear();
+            waiting.bytes = 0;
+            waiting.connection = None;
+        });
     }
 }
 
@@ -213,6 +198,6 @@ mod tests {
         assert_eq!(counts(&queue), (0, 2));
         let _open = queue.open();
         queue.put(packet(3, 1));
-        assert_eq!(terms(&queue.lock().take(1)), [3]);
+        assert_eq!(terms(&queue.waiting.quietly(|waiting| waiting.take(1))), [3]);
     }
 }

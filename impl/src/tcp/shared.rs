@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_spec::NodeId;
+use quorate_sync::Seats;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Semaphore, broadcast};
 
@@ -18,7 +19,6 @@ use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::Peer;
 use super::screen::PeerScreen;
-use super::seats::Seats;
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::Heard;
 use super::tls::Security;
@@ -55,7 +55,7 @@ pub(crate) struct TransportState {
     /// Names each peer whose process is gone.
     pub(crate) lost_peers: broadcast::Sender<NodeId>,
     pub(crate) frame_budget: FrameBudget,
-    pub(crate) seats: Seats,
+    pub(crate) seats: Seats<(NodeId, Purpose)>,
     pub(crate) chunks: ChunkStore,
     pub(crate) transfers: TransferPermits,
     pub(crate) receiving: Receiving,

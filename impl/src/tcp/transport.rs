@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_spec::{Configuration, NodeId};
+use quorate_sync::Seats;
 use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, broadcast};
@@ -24,7 +25,6 @@ use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::{self, Peer};
 use super::screen::PeerScreen;
-use super::seats::Seats;
 use super::shared::{TransportState, Visits};
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::TransportStatus;
@@ -336,11 +336,11 @@ impl Transport for TcpTransport {
 
     fn watch_connection(&self, with: NodeId) -> Option<Disconnection> {
         let mut there = self.shared.peer(with)?.letters.connection()?;
-        let mut back = self.shared.seats.connection(with, Purpose::Letters)?;
+        let back = self.shared.seats.disconnection((with, Purpose::Letters))?;
         Some(Box::pin(async move {
             tokio::select! {
                 _ = there.changed() => {}
-                _ = back.changed() => {}
+                () = back => {}
             }
         }))
     }

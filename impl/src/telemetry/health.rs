@@ -2,11 +2,12 @@
 //! works while the part hangs.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_spec::Instant;
+use quorate_sync::MachineProgress;
 use thiserror::Error;
 
 use crate::runtime::clock::Clock;
@@ -40,20 +41,6 @@ pub enum Unhealthy {
 
 /// Each further entry in a call of the state machine adds this part of the patience.
 const PART_PER_ENTRY: u32 = 50;
-
-/// Counts each call that the state machine has finished, and each part of a snapshot that it has read.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct MachineProgress(Arc<AtomicU64>);
-
-impl MachineProgress {
-    pub(crate) fn advance(&self) {
-        self.0.fetch_add(1, Ordering::Release);
-    }
-
-    fn get(&self) -> u64 {
-        self.0.load(Ordering::Acquire)
-    }
-}
 
 /// Since when each part of a node is waited for.
 pub(crate) struct Stalls {
@@ -96,17 +83,14 @@ impl Stalls {
         disk: Option<Instant>,
         has_unapplied: impl FnOnce() -> bool,
     ) {
-        // Read in this order, a machine that has just finished never looks stuck.
-        let progress = self.progress.get();
-        let has_unapplied = has_unapplied();
+        let awaited = self.progress.awaited(has_unapplied);
 
         let mut waits = lock(&self.waits);
-        let machine = match waits.machine {
-            _ if !has_unapplied => None,
+        let machine = awaited.map(|progress| match waits.machine {
             // Without progress, the earlier wait goes on.
-            Some((since, earlier)) if earlier == progress => Some((since, progress)),
-            _ => Some((now, progress)),
-        };
+            Some((since, earlier)) if earlier == progress => (since, progress),
+            _ => (now, progress),
+        });
         *waits = Waits { driver: Some(due), disk, machine, has_stopped: false };
     }
 

@@ -1,7 +1,9 @@
 //! The atomics and locks of the standard library. The program `tests/loom` compiles the other files of
 //! this crate with loom's instead.
 
-pub(crate) use std::sync::{Condvar, Mutex, MutexGuard, RwLock, atomic::AtomicU64};
+pub(crate) use std::sync::{
+    Condvar, Mutex, MutexGuard, RwLock, atomic::AtomicI64, atomic::AtomicU64,
+};
 use std::time::Instant;
 
 /// Whether destructors must take no locks. That is never so in production: a thread may panic alone,

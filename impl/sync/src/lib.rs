@@ -4,25 +4,34 @@
 //! * [`queue`]: the queue from the owner of a node to its writer thread.
 //! * [`group::run`]: the loop of the writer thread. It decides what counts as durable, and when.
 //! * [`RecordPlaces`]: where each durable entry is on the disk.
-//! * `SharedFiles`: the chunks of snapshots, which are removed while others are written.
-//! * `ValueLock`: the lock of a typed value. Only the crate `quorate` may use it, and any release may change it.
+//!
+//! Only the crate `quorate` may use the hidden types, and any release may change them. `docs/internals/node.md`
+//! lists them all.
 //!
 //! Production runs these types on the standard library's locks and atomics. The tests in `tests/loom`
 //! compile the same files with loom's. They try the interleavings of the threads, and every value
 //! that the memory model lets a thread see. They also break one promise at a time (see
 //! [`Promises`]), and loom must find each bug.
 
+mod awaited;
 mod backend;
 mod counted;
+mod file_index;
 pub mod group;
+mod in_flight;
+mod lease_clock;
 mod places;
 mod primitives;
+mod progress;
 mod promises;
 mod published;
 mod queue;
 mod saved;
+mod seats;
+mod session_window;
 mod shared_files;
 mod value_lock;
+mod value_stage;
 
 pub use group::{GroupWriter, Next, run, step};
 pub use places::{LogChange, RecordPlace, RecordPlaces};
@@ -31,5 +40,20 @@ pub use published::{Published, SharedNumber};
 pub use queue::{QueueState, Receiver, Sender, queue};
 #[doc(hidden)]
 pub use {
-    counted::CountedValue, saved::SavedValue, shared_files::SharedFiles, value_lock::ValueLock,
+    awaited::AwaitedValue,
+    counted::CountedValue,
+    file_index::FileIndex,
+    in_flight::{WriteInFlight, WritesInFlight},
+    lease_clock::{LeaseClock, SystemClock},
+    progress::MachineProgress,
+    saved::SavedValue,
+    seats::{SeatGuard, Seats},
+    session_window::{SessionWindow, WindowGate, WindowPlace},
+    shared_files::SharedFiles,
+    value_lock::ValueLock,
+    value_stage::ValueStage,
 };
+
+/// The lease clock of this process.
+#[doc(hidden)]
+pub static LEASE_CLOCK: LeaseClock = LeaseClock::new(primitives::AtomicI64::new(i64::MIN));

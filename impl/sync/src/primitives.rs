@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 
 pub(crate) use crate::backend::{
-    AtomicU64, Condvar, Mutex, MutexGuard, RwLock, is_over, wait_while,
+    AtomicI64, AtomicU64, Condvar, Mutex, MutexGuard, RwLock, is_over, wait_while,
 };
 
 /// Locks the mutex. No thread panics while it holds one of these locks, so none is ever poisoned.

@@ -37,6 +37,33 @@ pub trait Promises {
     const SHARES_HANDLES: bool = true;
     /// A sweep checks under the lock that it may still remove a file.
     const LOOKS_BEFORE_REMOVING: bool = true;
+    /// The lease clock first reads the clock that counts a suspension.
+    #[doc(hidden)]
+    const READS_BOOTTIME_FIRST: bool = true;
+    /// A thread's estimate of the suspended time never replaces a larger one.
+    #[doc(hidden)]
+    const KEEPS_THE_LONGEST_SUSPENSION: bool = true;
+    /// One operation counts a write, and checks that no shutdown has begun.
+    #[doc(hidden)]
+    const COUNTS_AND_CHECKS_AT_ONCE: bool = true;
+    /// A session's number is open from the moment at which it is taken.
+    #[doc(hidden)]
+    const OPENS_A_NUMBER_AT_ONCE: bool = true;
+    /// A session checks that a command is open under the lock under which it keeps the answer.
+    #[doc(hidden)]
+    const KEEPS_ONLY_OPEN_ANSWERS: bool = true;
+    /// A typed value counts as used only after its first state is written.
+    #[doc(hidden)]
+    const WRITES_VALUE_BEFORE_STAGE: bool = true;
+    /// The driver reads the state machine's progress before the applied index.
+    #[doc(hidden)]
+    const READS_PROGRESS_FIRST: bool = true;
+    /// A connection takes its turn while no thread can remove its seat.
+    #[doc(hidden)]
+    const LINES_UP_UNDER_THE_LOCK: bool = true;
+    /// A file is noted in its index before any thread can check it.
+    #[doc(hidden)]
+    const NOTES_WHILE_WRITING: bool = true;
 }
 
 /// Keeps every promise. Production uses this type.

@@ -8,20 +8,15 @@ use std::fmt;
 use std::sync::{Arc, Mutex, Weak};
 
 use quorate_spec::EntryId;
+use quorate_sync::SessionWindow;
 
 use super::{CommandName, SessionId};
-use crate::machine::Response;
+use crate::machine::{Applied, Response};
 use crate::runtime::lock::lock;
-
-/// The client's side of a session.
-pub(crate) trait AnswerKeeper: Send + Sync {
-    /// Keeps the answer if the command with this number is still open.
-    fn keep(&self, serial: u64, entry: EntryId, response: &Response);
-}
 
 /// The sessions that this node has opened, and that still exist.
 #[derive(Default)]
-pub(crate) struct LongAnswers(Mutex<BTreeMap<SessionId, Weak<dyn AnswerKeeper>>>);
+pub(crate) struct LongAnswers(Mutex<BTreeMap<SessionId, Weak<SessionWindow<Applied>>>>);
 
 /// The session gets its long answers until this value is dropped.
 pub(crate) struct AnswerSubscription {
@@ -33,16 +28,16 @@ impl LongAnswers {
     pub(crate) fn subscribe(
         self: &Arc<Self>,
         session: SessionId,
-        keeper: Weak<dyn AnswerKeeper>,
+        window: &Arc<SessionWindow<Applied>>,
     ) -> AnswerSubscription {
-        lock(&self.0).insert(session, keeper);
+        lock(&self.0).insert(session, Arc::downgrade(window));
         AnswerSubscription { answers: Arc::clone(self), session }
     }
 
     pub(super) fn offer(&self, name: CommandName, entry: EntryId, response: &Response) {
-        let keeper = lock(&self.0).get(&name.session).and_then(Weak::upgrade);
-        if let Some(keeper) = keeper {
-            keeper.keep(name.serial, entry, response);
+        let window = lock(&self.0).get(&name.session).and_then(Weak::upgrade);
+        if let Some(window) = window {
+            window.keep_answer(name.serial, || Applied { entry, response: response.clone() });
         }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use quorate_spec::EntryId;
+use quorate_sync::ValueStage;
 
 use super::cbor::DecodeProgress;
 use super::digest::digest_of;
@@ -39,10 +40,7 @@ pub(super) struct TypedFlags {
     salvaged: OnceLock<EntryId>,
     /// Release 5 may have written the next entries. False for a machine outside of a node.
     pub(super) beside_release_5: AtomicBool,
-    /// A first state, a command or a snapshot has reached the value.
-    pub(super) is_used: AtomicBool,
-    /// The value has grown from this program's default, which neither the log nor a snapshot has.
-    pub(super) needs_snapshot: AtomicBool,
+    pub(super) stage: ValueStage,
     /// The value could not be encoded for the node's last snapshot.
     pub(super) snapshot_has_failed: Arc<AtomicBool>,
     pub(super) digest_costs: DigestCosts,
@@ -68,7 +66,7 @@ impl TypedParts {
 
     /// Whether a first state, a command or a snapshot has reached the value.
     pub(crate) fn is_used(&self) -> bool {
-        self.value.flags().is_used.load(Ordering::Acquire)
+        self.value.flags().stage.is_used()
     }
 
     /// The bytes of this program's default value.
@@ -89,7 +87,7 @@ impl TypedParts {
 
     /// Whether only a snapshot can keep a later change of `Default` from altering the replay of the log.
     pub(crate) fn needs_snapshot(&self) -> bool {
-        self.value.flags().needs_snapshot.load(Ordering::Acquire)
+        self.value.flags().stage.needs_snapshot()
     }
 
     /// The level of the entries that the machine gets next.
@@ -145,20 +143,19 @@ impl<S: State> AnyValue for SharedValue<S> {
 
     fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String> {
         if bytes.is_empty() {
-            self.flags.needs_snapshot.store(true, Ordering::Release);
+            self.flags.stage.keep_default();
         } else {
             let state = restore_state(bytes, &DecodeProgress::default())?;
-            self.value.write(|value| value.state = state);
+            self.flags.stage.replace(|| self.value.write(|value| value.state = state));
         }
 
         self.value.write(|value| value.has_logged_first_state = true);
-        self.flags.is_used.store(true, Ordering::Release);
         Ok(())
     }
 
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter {
         let state = self.value.blocking_read(|value| value.state.clone());
-        self.flags.needs_snapshot.store(false, Ordering::Release);
+        self.flags.stage.captured();
 
         Box::new(move |out| {
             let bytes = encoding::encode_state(state);

@@ -420,7 +420,7 @@ impl Forwarder {
         entry: Payload,
         logged: &Arc<OnceLock<EntryId>>,
     ) -> Result<Applied, ProposeError> {
-        let _in_flight = self.proposer.writes.begin()?;
+        let _in_flight = self.proposer.begin_write()?;
         let mut outcome =
             std::pin::pin!(self.proposer.propose_and_tell(entry, Some(Arc::clone(logged))));
 

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::{LockResult, TryLockError, TryLockResult};
 use std::time::Instant;
 
-pub(crate) use loom::sync::{Condvar, Mutex, MutexGuard, atomic::AtomicU64};
+pub(crate) use loom::sync::{Condvar, Mutex, MutexGuard, atomic::AtomicI64, atomic::AtomicU64};
 use loom::sync::{RwLockReadGuard, RwLockWriteGuard};
 
 use crate::primitives::lock;
