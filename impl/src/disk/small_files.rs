@@ -20,7 +20,7 @@ use crate::runtime::lock::lock;
 pub(super) fn text_of(root: &impl DiskFolder, name: &str) -> Result<Option<String>, OpenError> {
     match root.open(name).and_then(|file| read_bytes(&file)) {
         // Bytes that are no text fail the checksum.
-        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy_owned(bytes))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(OpenError::io("read", &root.path(name))(error)),
     }

@@ -7,6 +7,7 @@
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::mem::DropGuard;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard, mpsc};
@@ -387,8 +388,14 @@ pub(crate) struct StateWriter<D> {
 impl<D: DiskFolder> StateWriter<D> {
     /// Writes until the storage is closed, or until the log writer has ended.
     pub(crate) fn run(self) {
-        // Reports a panic of this thread through `jobs`.
-        let _alarm = PanicReporter(&self.jobs);
+        // Otherwise a write that needs a snapshot would wait for ever after a panic of this thread.
+        let _alarm = DropGuard::new(&self.jobs, |jobs| {
+            if thread::panicking() {
+                // If the log writer has ended too, the node already knows.
+                let _ = jobs.send(Job::Failed(StorageError::WriterGone));
+            }
+        });
+
         while let Ok(state) = self.queue.recv() {
             #[cfg(test)]
             assert_ne!(state.last.index, super::panics::PLANTED, "planted");
@@ -403,19 +410,6 @@ impl<D> Drop for StateWriter<D> {
     fn drop(&mut self) {
         // Another process may open the directory soon.
         self.snapshots.chunks.close();
-    }
-}
-
-/// Reports a panic of the snapshot thread to the log writer. Otherwise nobody would notice, and a
-/// write that needs a snapshot would wait for ever.
-struct PanicReporter<'a>(&'a quorate_sync::Sender<Job>);
-
-impl Drop for PanicReporter<'_> {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            // If the log writer has ended too, the node already knows.
-            let _ = self.0.send(Job::Failed(StorageError::WriterGone));
-        }
     }
 }
 

@@ -2,6 +2,8 @@
 
 pub(crate) mod request;
 
+use core::fmt::NumBuffer;
+
 use serde::{Deserialize, Serialize};
 
 /// The version of the protocol that a client has chosen with `HELLO`.
@@ -57,7 +59,7 @@ impl RespReplies {
     }
 
     pub(crate) fn integer(&mut self, number: i64) {
-        self.number_line(':', number);
+        self.line(':', number.format_into(&mut NumBuffer::new()));
     }
 
     pub(crate) fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
@@ -67,7 +69,7 @@ impl RespReplies {
 
     /// A string of so many bytes, which `append` adds.
     pub(crate) fn bulk_with(&mut self, length: usize, append: impl FnOnce(&mut Vec<u8>)) {
-        self.number_line('$', length);
+        self.length_line('$', length);
         self.bytes.reserve(length + 2);
         append(&mut self.bytes);
         self.bytes.extend_from_slice(b"\r\n");
@@ -95,7 +97,7 @@ impl RespReplies {
     /// The reply of a transaction that has not run.
     pub(crate) fn null_array(&mut self) {
         match self.protocol {
-            RespVersion::Resp2 => self.number_line('*', -1),
+            RespVersion::Resp2 => self.line('*', "-1"),
             RespVersion::Resp3 => self.null(),
         }
     }
@@ -112,19 +114,19 @@ impl RespReplies {
 
     /// Begins a list of so many replies.
     pub(crate) fn array(&mut self, length: usize) {
-        self.number_line('*', length);
+        self.length_line('*', length);
     }
 
     /// Begins a message or a confirmation for a subscriber, of so many parts.
     pub(crate) fn push(&mut self, length: usize) {
-        self.number_line(if self.protocol == RespVersion::Resp3 { '>' } else { '*' }, length);
+        self.length_line(if self.protocol == RespVersion::Resp3 { '>' } else { '*' }, length);
     }
 
     /// Begins a map of so many pairs of replies.
     pub(crate) fn map(&mut self, length: usize) {
         match self.protocol {
-            RespVersion::Resp2 => self.number_line('*', 2 * length),
-            RespVersion::Resp3 => self.number_line('%', length),
+            RespVersion::Resp2 => self.length_line('*', 2 * length),
+            RespVersion::Resp3 => self.length_line('%', length),
         }
     }
 
@@ -136,8 +138,8 @@ impl RespReplies {
         self.bytes.extend_from_slice(b"\r\n");
     }
 
-    pub(crate) fn number_line(&mut self, kind: char, number: impl itoa::Integer) {
-        self.line(kind, itoa::Buffer::new().format(number));
+    pub(crate) fn length_line(&mut self, kind: char, length: usize) {
+        self.line(kind, length.format_into(&mut NumBuffer::new()));
     }
 }
 

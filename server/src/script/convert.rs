@@ -148,7 +148,7 @@ impl ReplyWriter {
                 self.write(&value, depth)
             })?;
         } else if let Value::Table(set) = table.raw_get("set")? {
-            self.replies.number_line(if is_resp3 { '~' } else { '*' }, size(&set));
+            self.replies.length_line(if is_resp3 { '~' } else { '*' }, size(&set));
             set.for_each(|member: Value, _: Value| self.write(&member, depth))?;
         } else {
             // A list ends at its first nil.

@@ -145,16 +145,14 @@ fn doubt(line: &[u8], shown: &str, is_comment: bool) -> Option<&'static str> {
 
 /// The text as UTF-8 if it is marked as UTF-16, as Windows PowerShell saves it. Other bytes stay.
 fn without_encoding_mark(text: &[u8]) -> Vec<u8> {
-    let unit: fn([u8; 2]) -> u16 = match text {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
+    let decoded = match text {
+        [0xff, 0xfe, rest @ ..] => String::from_utf16le(rest),
+        [0xfe, 0xff, rest @ ..] => String::from_utf16be(rest),
         _ => return text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).to_vec(),
     };
 
-    let (pairs, rest) = text[2..].as_chunks();
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
     // A text in two encodings holds no password.
-    String::from_utf16(&units).ok().filter(|_| rest.is_empty()).unwrap_or_default().into_bytes()
+    decoded.unwrap_or_default().into_bytes()
 }
 
 /// The lines that show something. They end with LF, CR or both.

@@ -14,6 +14,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::mem::DropGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -132,15 +133,6 @@ impl ForwardedProposals {
     }
 }
 
-/// Removes the ticket when its owner stops waiting, for any reason.
-struct Ticket<'a, T>(&'a Mutex<BTreeMap<u64, T>>, u64);
-
-impl<T> Drop for Ticket<'_, T> {
-    fn drop(&mut self) {
-        lock(self.0).remove(&self.1);
-    }
-}
-
 /// Sends a letter, and returns a future that ends if the letter or its answer may be lost. `None` if the letter
 /// was not sent.
 fn send_and_watch(transport: &dyn Transport, to: NodeId, letter: &Letter) -> Option<Disconnection> {
@@ -224,7 +216,7 @@ impl Forwarder {
         let (logged, named) = oneshot::channel();
         let expected = self.outcomes.expect();
         self.wait(number, leader, client, logged);
-        let ticket = Ticket(&self.shared.waiting, number);
+        let ticket = DropGuard::new(number, |number| drop(self.shared.waiting().remove(&number)));
 
         // After the node has stopped, nobody hands out answers or gives commands up.
         if self.proposer.is_closed() {

@@ -1,6 +1,7 @@
 //! Lets the programs that run the nodes ask each other, over the connections between the nodes.
 
 use std::collections::BTreeMap;
+use std::mem::DropGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::letter::Letter;
-use super::{Ticket, send_and_watch};
+use super::send_and_watch;
 use crate::runtime::lock::lock;
 use crate::runtime::stopped::Stopped;
 use crate::storage::record::Payload;
@@ -108,7 +109,7 @@ impl Questions {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, answer) = oneshot::channel();
         lock(&self.waiting).insert(number, (node, reply));
-        let _ticket = Ticket(&self.waiting, number);
+        let _ticket = DropGuard::new(number, |number| drop(lock(&self.waiting).remove(&number)));
 
         let letter = letter(number);
         let broken = send_and_watch(transport, node, &letter).ok_or(AskError::Unreachable(node))?;
