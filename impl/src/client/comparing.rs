@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::Term;
+use quorate_spec::{Index, NodeId, Term};
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
@@ -140,9 +140,13 @@ impl Comparer {
             notice.look(obstacle.filter(|_| leader.is_some()));
 
             let duty = if obstacle.is_none() { standing.duty(leads) } else { Duty::Rest };
-            let wait = pace.wait(&standing, duty, self.node.metrics.snapshots.get(), Instant::now());
+            let wait =
+                pace.wait(&standing, duty, self.node.metrics.snapshots.get(), Instant::now());
             let next = Some((standing.mark(), duty));
-            if wait.is_zero() && next != done && self.perform(duty, &standing, &mut pace).await.is_some() {
+            if wait.is_zero()
+                && next != done
+                && self.perform(duty, &standing, &mut pace).await.is_some()
+            {
                 done = next;
             }
             if leads && self.node.comparison.standing.differs() {
@@ -160,7 +164,9 @@ impl Comparer {
             Duty::Rest => return None,
             Duty::Mark | Duty::Confirm => return self.mark(standing, pace).await,
             Duty::Request => ComparisonEntry::Request,
-            Duty::Report(mark, report) => ComparisonEntry::Report { mark, from: self.node.id, report },
+            Duty::Report(mark, report) => {
+                ComparisonEntry::Report { mark, from: self.node.id, report }
+            }
         };
         self.node.log_comparison(&entry, None).await.ok()
     }
@@ -198,19 +204,12 @@ impl Comparer {
 
         loop {
             changes.mark_unchanged();
-            let standing = &self.node.comparison.standing;
-            let (mark, members) = standing.look(|it| (it.mark(), it.unexamined()));
+            let (mark, members) =
+                self.node.comparison.standing.look(|it| (it.mark(), it.unexamined()));
             done.retain(|(at, _)| *at == mark);
 
             for other in members.iter().copied() {
-                // Another member may have logged a finding meanwhile.
-                let is_open = standing.look(|it| it.unexamined().contains(&other));
-                if is_open
-                    && !done.contains(&(mark, other))
-                    && let Some(finding) = self.node.examine(mark, other).await
-                    && let entry = ComparisonEntry::Finding { mark, from: self.node.id, other, finding }
-                    && self.node.log_comparison(&entry, None).await.is_ok()
-                {
+                if !done.contains(&(mark, other)) && self.log_finding(mark, other).await.is_some() {
                     done.insert((mark, other));
                 }
             }
@@ -221,6 +220,18 @@ impl Comparer {
                 let _ = timeout(PAUSE, changes.changed()).await;
             }
         }
+    }
+
+    /// `None` unless an entry was logged.
+    async fn log_finding(&self, mark: Index, other: NodeId) -> Option<()> {
+        // An earlier finding may have settled this member too.
+        if !self.node.comparison.standing.look(|it| it.unexamined().contains(&other)) {
+            return None;
+        }
+
+        let finding = self.node.examine(mark, other).await?;
+        let entry = ComparisonEntry::Finding { mark, from: self.node.id, other, finding };
+        self.node.log_comparison(&entry, None).await.ok()
     }
 
     /// A leader whose state differs has no snapshot for its followers, so a voter that serves should lead.

@@ -41,7 +41,10 @@ impl<H: NodeHost> Driver<H> {
         None
     }
 
-    pub(super) fn release_snapshot(&mut self, packet: Option<Box<Packet>>) -> Result<(), StopReason> {
+    pub(super) fn release_snapshot(
+        &mut self,
+        packet: Option<Box<Packet>>,
+    ) -> Result<(), StopReason> {
         self.upkeep.holds_snapshot = false;
         let Some(packet) = packet else { return Ok(()) };
         if self.accepts(&packet)? { self.take_packet(*packet) } else { Ok(()) }

@@ -292,8 +292,16 @@ impl Applier {
         limits: &Limits,
         host: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
-        let MachineParts { mut machine, last, logged_digest, mut schedule, published, metrics, stalls, chunks } =
-            parts;
+        let MachineParts {
+            mut machine,
+            last,
+            logged_digest,
+            mut schedule,
+            published,
+            metrics,
+            stalls,
+            chunks,
+        } = parts;
         let is_durable = machine.is_durable();
         schedule.reads_state = !is_durable;
 
@@ -305,11 +313,7 @@ impl Applier {
 
         let (alive, applied) = watch::channel(last.index);
         let (taken, snapshots) = mpsc::channel(1);
-        let applier = Applier {
-            applied,
-            outcomes: Arc::default(),
-            killed: Arc::default(),
-        };
+        let applier = Applier { applied, outcomes: Arc::default(), killed: Arc::default() };
 
         let has_state = is_durable || last.index > Index::ZERO;
         let real =

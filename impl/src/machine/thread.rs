@@ -115,7 +115,11 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     }
 
     /// Applies the entries up to this place, and leaves the others in the batch. Returns the last applied one.
-    fn apply_through(&mut self, place: usize, batch: &mut Vec<Committed>) -> Result<EntryId, String> {
+    fn apply_through(
+        &mut self,
+        place: usize,
+        batch: &mut Vec<Committed>,
+    ) -> Result<EntryId, String> {
         let last = batch[place].id;
         let rest = batch.split_off(place + 1);
         self.apply_at_pace(std::mem::replace(batch, rest)).map(|()| last)

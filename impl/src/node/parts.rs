@@ -153,7 +153,11 @@ impl NodeParts {
         threads: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
         let parts = MachineParts {
-            logged_digest: LoggedDigest::find(&self.started.node, &*self.storage, machine.last.index),
+            logged_digest: LoggedDigest::find(
+                &self.started.node,
+                &*self.storage,
+                machine.last.index,
+            ),
             machine: machine.sessions,
             last: machine.last,
             schedule,

@@ -1,19 +1,14 @@
-//! The comparison of the replicas beside other versions of a program, other transports, and real directories.
-
-use std::collections::BTreeSet;
+//! The comparison of the replicas beside other versions of a program, and other transports.
 
 use quorate::memory::{MemoryDisk, Network};
 use quorate::spec::Configuration;
 use quorate::transport::Wire;
-use quorate::{
-    Begin, Builder, Index, Limits, NodeId, NotCompared, Replica, ReplicaError, Site, State,
-    TypedMachine,
-};
+use quorate::{Builder, Index, NodeId, NotCompared, Replica, ReplicaError, State, TypedMachine};
 use serde::{Deserialize, Serialize};
 
-use crate::comparison::Bytes;
-use crate::patience::{eventually, eventually_async, soon};
-use crate::rig::{Hosts, Outcome, Sum, builder, site, warnings};
+use crate::patience::eventually;
+use crate::rig::{Hosts, Outcome, Sum, builder, warnings};
+use crate::suspicions::all_serve;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct First {
@@ -52,6 +47,14 @@ impl<const COUNTS: bool> State for Second<COUNTS> {
     }
 }
 
+/// Two nodes that count may be found to differ before the upgrade is over.
+async fn catch_up<const COUNTS: bool>(node: &Replica<Second<COUNTS>>) -> Result<(), ReplicaError> {
+    match node.read(|_| ()).await {
+        Err(ReplicaError::StateDiffers) if COUNTS => Ok(()),
+        read => read,
+    }
+}
+
 /// Each old node takes a snapshot right before its upgrade. Returns the counts that the nodes serve in the end.
 async fn upgrade<const COUNTS: bool>(
     differing: usize,
@@ -70,16 +73,16 @@ async fn upgrade<const COUNTS: bool>(
         let is_cut = || hosts.1[id as usize].durable().log.base().index >= last;
         eventually("the log is compacted", || is_cut().then_some(())).await;
         for upgraded in &new {
-            upgraded.read(|_| ()).await?;
-            assert_eq!(upgraded.handle().comparison().obstacle, Some(NotCompared::LevelTooLow));
+            catch_up(upgraded).await?;
         }
-        assert_eq!(replica.handle().comparison().differing, BTreeSet::new());
+        let differing = replica.handle().comparison().differing;
+        assert!(differing.iter().all(|it| COUNTS && it.0 < id), "{differing:?}");
 
         last_old_entry = replica.handle().vitals().now().last;
         node.shutdown().await;
         new.push(hosts.start(id).1);
         if let Some((_, replica)) = old.first() {
-            new[id as usize].read(|_| ()).await?;
+            catch_up(&new[id as usize]).await?;
             replica.read(|_| ()).await?;
         }
     }
@@ -115,23 +118,11 @@ async fn a_correct_upgrade_accuses_no_node() -> Outcome {
 }
 
 #[tokio::test]
-async fn a_newer_program_is_not_compared_with_the_older_ones() -> Outcome {
+async fn a_field_that_only_the_newer_program_has_accuses_no_node() -> Outcome {
     let hosts = Hosts::new();
-    let old = [0, 1].map(|id| hosts.start::<First>(id).1);
+    let [a, b] = [0, 1].map(|id| hosts.start::<First>(id).1);
     let (_, new) = hosts.start::<Second<true>>(2);
-    new.write(1).await?;
-
-    let has_compared = || (old[0].handle().comparison().compared.0 > 0).then_some(());
-    eventually_async("the old nodes compare", async || {
-        if new.handle().view().leader == Some(NodeId(2)) {
-            new.handle().transfer(None).await.ok();
-        }
-        has_compared()
-    })
-    .await;
-    assert_eq!(new.read(|it| it.additions).await?, 1);
-    assert_eq!(new.handle().comparison().obstacle, Some(NotCompared::LevelTooLow));
-    Ok(())
+    all_serve(&new, &[a.handle(), b.handle(), new.handle()]).await
 }
 
 #[tokio::test]
@@ -152,44 +143,5 @@ async fn a_node_says_why_it_does_not_compare() -> Outcome {
     assert_eq!(node.handle().comparison().obstacle, Some(NotCompared::NoLetters));
     let has_warned = || warnings.has_line_with(&["does not compare", "no letters"]).then_some(());
     eventually("the node warns", has_warned).await;
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_copy_that_differs_is_saved_before_a_snapshot_replaces_it() -> Outcome {
-    let folder = tempfile::tempdir()?;
-    let at = |name| site(&folder.path().join(name));
-    let limits = Limits { entries_kept_for_peers: 1, ..Limits::default() };
-    let first = builder(1).limits(limits).open(at("1"), Bytes::<true>::default()).await?;
-    let leader = first.handle();
-
-    let joining = |listen| Site { begin: Begin::Join, listen, ..at("2") };
-    let flawed = || Bytes::<true> { adds: 1, ..Bytes::default() };
-    let learner = builder(2).open(joining("127.0.0.1:0".to_owned()), flawed()).await?;
-    let address = learner.handle().address(NodeId(2)).ok_or("it listens")?;
-    let change = quorate::MemberChange::new().add_learner(NodeId(2), &address);
-    soon("the node joins", leader.change(&change)).await?;
-    leader.propose([10]).await?;
-    eventually("the node is found", || learner.handle().state_differs().then_some(())).await;
-    soon("a snapshot is taken", learner.handle().snapshot()).await?;
-    learner.shutdown().await;
-
-    leader.propose([20]).await?;
-    let last = leader.propose([30]).await?.entry.index;
-    eventually_async("the log is compacted", async || {
-        leader.snapshot().await.ok()?;
-        (leader.status().await.ok()?.base.index >= last).then_some(())
-    })
-    .await;
-    let learner = builder(2).open(joining(address), flawed()).await?;
-    assert!(learner.handle().state_differs());
-    eventually("the node serves again", || (!learner.handle().state_differs()).then_some(())).await;
-
-    let names = std::fs::read_dir(folder.path().join("2"))?.flatten().map(|it| it.path());
-    let saved: Vec<_> =
-        names.filter(|it| it.extension().is_some_and(|it| it == "export")).collect();
-    let export = std::fs::read(&saved[0])?;
-    // The state stands between the export's head and its hash.
-    assert_eq!(export[32..export.len() - 32], [11]);
     Ok(())
 }

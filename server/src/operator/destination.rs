@@ -41,7 +41,9 @@ enum KeptFile {
     NoBackup,
     #[error("is a backup of another cluster, with {}. A new cluster is another one, even under the old name", count(*.0))]
     OtherCluster(u64),
-    #[error("may have the other side's keys: a backup of a node that differs neither replaces another, nor is replaced")]
+    #[error(
+        "may have the other side's keys: a backup of a node that differs neither replaces another, nor is replaced"
+    )]
     OtherSide,
     #[error("is a newer backup of this cluster")]
     Newer,
@@ -90,7 +92,9 @@ impl<'a> BackupDraft<'a> {
         // A file that appears after this look stays too.
         self.draft.may_replace = self.existing.replace || self.meets_a_file();
         let verdict = self.earlier_backup().and_then(|earlier| match earlier {
-            Some(earlier) if has_differing_keys(&earlier)? || has_differing_keys(&self.draft.file)? => {
+            Some(earlier)
+                if has_differing_keys(&earlier)? || has_differing_keys(&self.draft.file)? =>
+            {
                 Err(KeptFile::OtherSide)
             }
             Some(earlier) => may_replace(&earlier, &self.draft.file, lineages),

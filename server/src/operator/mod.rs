@@ -201,7 +201,10 @@ impl AcceptReplay {
             client.supervise("Accepting the keys", client.post("/accept-replay", "")).await?;
         show(&self.target, &replays, || {
             let ids: Vec<String> = replays.accepted.iter().map(u64::to_string).collect();
-            format!("Accepted the keys of these nodes: {}. They serve once they are compared.", ids.join(", "))
+            format!(
+                "Accepted the keys of these nodes: {}. They serve once they are compared.",
+                ids.join(", ")
+            )
         })
     }
 }

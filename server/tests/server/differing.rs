@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, eventually, text};
 /// Replaces some texts in a snapshot of the server, as bad memory could.
 struct Tampering {
     snapshot: Vec<u8>,
-    replacements: &'static [(&'static str, &'static str)],
+    replacements: Replacements,
 }
 
 impl StateMachine for Tampering {
@@ -50,24 +50,55 @@ fn found() -> Cluster {
     cluster
 }
 
-/// Restarts node 3 from a snapshot with these replacements, and waits until it has compared that state.
-fn restart_with(cluster: &mut Cluster, replacements: &'static [(&'static str, &'static str)]) {
-    cluster.wait_until_ready(3);
-    let last = cluster.operate(3, &["snapshot"])["snapshot"].as_u64();
-    eventually("the log is cut", || (cluster.status(3)["snapshot"].as_u64() >= last).then_some(()));
-    cluster.stop(3);
+type Replacements = &'static [(&'static str, &'static str)];
 
+/// Writes, and waits until all nodes have compared that write.
+fn compare_a_write(cluster: &Cluster) {
+    Client::new(cluster.port(1)).insist("SET compared 1");
+    let written = cluster.status(1)["applied"].as_u64();
+    Client::new(cluster.port(1)).insist("SET compared 2");
+    for id in [1, 2, 3] {
+        eventually("the node compares", || {
+            (cluster.status(id)["compared"].as_u64() > written).then_some(())
+        });
+    }
+}
+
+fn take_snapshot(cluster: &Cluster, id: u64) {
+    Client::new(cluster.port(id)).insist("GET payer");
+    let last = cluster.operate(id, &["snapshot"])["snapshot"].as_u64();
+    eventually("the log is cut", || {
+        (cluster.status(id)["snapshot"].as_u64() >= last).then_some(())
+    });
+}
+
+/// Changes the snapshot of a stopped node.
+fn tamper(cluster: &Cluster, id: u64, replacements: Replacements) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let number = ClusterId::new(NAME).unwrap().number();
-        let options = DiskOptions::new(number, NodeId(3), Configuration::default());
-        let storage = DiskStorage::open(cluster.directory(3).join("node"), options).unwrap();
-        let wire = Network::new(1).attach(NodeId(3), 8);
+        let options = DiskOptions::new(number, NodeId(id), Configuration::default());
+        let storage = DiskStorage::open(cluster.directory(id).join("node"), options).unwrap();
+        let wire = Network::new(1).attach(NodeId(id), 8);
         let machine = Tampering { snapshot: Vec::new(), replacements };
 
-        let node = Builder::new(NodeId(3)).level(u32::MAX).start(storage, wire, machine).unwrap();
+        let node = Builder::new(NodeId(id)).level(u32::MAX).start(storage, wire, machine).unwrap();
         node.handle().snapshot().await.unwrap();
         node.shutdown().await;
     });
+}
+
+/// Restarts node 3 from a snapshot with these replacements, and waits until it has compared that state.
+fn restart_with(cluster: &mut Cluster, replacements: Replacements) {
+    cluster.wait_until_ready(3);
+    // With a digest after its snapshot, the node would find the change by itself.
+    eventually("the node stops without such a digest", || {
+        take_snapshot(cluster, 3);
+        let status = cluster.status(3);
+        let is_quiet = status["compared"].as_u64() >= status["last"].as_u64().map(|last| last - 3);
+        (is_quiet && status["snapshot"] == status["last"]).then_some(())
+    });
+    cluster.stop(3);
+    tamper(cluster, 3, replacements);
 
     let before = cluster.metric(1, "quorate_compared_index");
     cluster.start(3);
@@ -121,6 +152,24 @@ fn a_node_with_swapped_values_refuses_its_clients_until_it_is_replaced() {
     assert!(cluster.quorate(3, &["backup", text(&file)]).unwrap_err().contains("differ"));
     cluster.operate(3, &["backup", "--differing", text(&file)]);
     assert!(cluster.quorate(1, &["backup", "--differing", text(&file)]).is_err());
+
+    let nightly = cluster.directory(1).with_extension("nightly");
+    for _ in 0..2 {
+        cluster.operate(1, &["backup", text(&nightly)]);
+    }
+    let sides = || [&file, &nightly].map(|it| std::fs::read(it).unwrap());
+    let saved = sides();
+    let refusals = [
+        cluster.quorate(3, &["backup", "--differing", text(&nightly)]),
+        cluster.quorate(1, &["backup", text(&file)]),
+    ];
+    assert!(
+        refusals.iter().all(|it| it.as_ref().is_err_and(|it| it.contains("the other side"))),
+        "{refusals:?}"
+    );
+    assert_eq!(sides(), saved);
+    cluster.operate(3, &["backup", "--differing", "--replace", text(&file)]);
+
     let other = Cluster::found("restored", &[1]);
     other.operate(1, &["restore", text(&file)]);
     Client::new(other.port(1)).check(&[("GET payer", "$5\r\ncarol")]);
@@ -168,6 +217,35 @@ fn the_keys_that_a_snapshot_replaces_can_be_restored() {
     let other = Cluster::found("restored", &[1]);
     other.operate(1, &["restore", text(&export)]);
     Client::new(other.port(1)).check(&[("GET payer", "$5\r\ncarol"), ("EXISTS later", ":0")]);
+}
+
+#[test]
+fn nodes_whose_replay_gives_other_keys_serve_once_an_operator_accepts_them() {
+    let mut cluster = found();
+    assert!(cluster.quorate(1, &["accept-replay"]).unwrap_err().contains("nothing was accepted"));
+    for id in [1, 2, 3] {
+        take_snapshot(&cluster, id);
+    }
+    compare_a_write(&cluster);
+    for id in [1, 2, 3] {
+        cluster.stop(id);
+        tamper(&cluster, id, SWAPPED);
+    }
+
+    for id in [1, 2, 3] {
+        cluster.start(id);
+    }
+    for id in [1, 2, 3] {
+        let differing = || cluster.metric(id, "quorate_differing_members");
+        eventually("all nodes refuse", || differing().filter(|it| *it == 3.0));
+        assert_eq!(cluster.status(id)["contradicts_log"], true);
+    }
+    refuses_clients(&cluster);
+
+    let accepted =
+        eventually("the operator accepts", || cluster.quorate(2, &["accept-replay"]).ok());
+    assert_eq!(accepted["accepted"], serde_json::json!([1, 2, 3]));
+    assert_eq!(Client::new(cluster.port(3)).insist("GET payer"), "$5\r\ncarol\r\n");
 }
 
 #[test]

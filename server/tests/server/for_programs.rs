@@ -55,7 +55,7 @@ fn the_status_has_each_field_of_the_manual() {
         "voters": [1], "learners": [2], "is_changing": false, "is_joint": false,
         "is_removed": false, "missing_founders": [], "old_copies": [], "diverged_leader": null,
         "has_lost_snapshot": false,
-        "state_differs": false,
+        "state_differs": false, "contradicts_log": false,
     });
     for (field, value) in expected.as_object().unwrap() {
         assert_eq!(&status[field], value, "{field}");

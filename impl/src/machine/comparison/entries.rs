@@ -11,15 +11,31 @@ pub(crate) enum ComparisonEntry {
     /// Ends the previous round, and begins one at this entry. Different digests prove a difference.
     Mark(Panel),
     /// The report of release 17.
-    BareReport { mark: Index, from: NodeId, digest: Option<Digest> },
+    BareReport {
+        mark: Index,
+        from: NodeId,
+        digest: Option<Digest>,
+    },
     /// Asks the leader for a mark.
     Request,
     /// A mark for a typed value, whose digests only raise a suspicion. With `has_copies`, each member also keeps a
     /// copy of its value, which the others can examine.
-    TypedMark { panel: Panel, has_copies: bool },
-    Report { mark: Index, from: NodeId, report: Report },
+    TypedMark {
+        panel: Panel,
+        has_copies: bool,
+    },
+    Report {
+        mark: Index,
+        from: NodeId,
+        report: Report,
+    },
     /// What the program of one member says about the copy of another one.
-    Finding { mark: Index, from: NodeId, other: NodeId, finding: Finding },
+    Finding {
+        mark: Index,
+        from: NodeId,
+        other: NodeId,
+        finding: Finding,
+    },
     /// An operator accepts the states that contradict their logs.
     Accept,
 }

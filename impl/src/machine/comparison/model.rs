@@ -96,13 +96,20 @@ enum Action {
     Write([u8; 3]),
     Elect(usize),
     Crash(usize),
-    Return { node: usize, flaw: u8, replays: bool },
+    Return {
+        node: usize,
+        flaw: u8,
+        replays: bool,
+    },
     Accept,
     Hashed(usize),
     DoDuty(usize),
     /// The leader logs a mark with copies.
     Confirm,
-    Examine { node: usize, other: usize },
+    Examine {
+        node: usize,
+        other: usize,
+    },
     LogSent(usize),
 }
 
@@ -125,7 +132,8 @@ impl Member {
     fn finish_hash(&mut self) -> Option<()> {
         let value = self.captured.take()?;
         let standing = self.standing.as_mut()?;
-        let copy = ValueCopy { bytes: value.into(), checksum: 0, dropped_fields: Default::default() };
+        let copy =
+            ValueCopy { bytes: value.into(), checksum: 0, dropped_fields: Default::default() };
 
         standing.step(StandingEvent::Hashed {
             summary: Some(summary(value, self.encoding)),
@@ -210,8 +218,12 @@ impl Replicas {
         let is_same = self.members[node].copy()? == self.members[other].copy()? && !is_misled;
 
         let finding = if is_same { Finding::Same } else { Finding::Different };
-        self.members[node].sent =
-            Some(ComparisonEntry::Finding { mark: LATEST, from: id(node), other: id(other), finding });
+        self.members[node].sent = Some(ComparisonEntry::Finding {
+            mark: LATEST,
+            from: id(node),
+            other: id(other),
+            finding,
+        });
         Some(())
     }
 
@@ -236,8 +248,9 @@ impl Replicas {
 
     fn mark(&mut self, has_copies: bool) {
         for member in &mut self.members {
-            if let Some(ComparisonEntry::Report { mark, .. } | ComparisonEntry::Finding { mark, .. }) =
-                &mut member.sent
+            if let Some(
+                ComparisonEntry::Report { mark, .. } | ComparisonEntry::Finding { mark, .. },
+            ) = &mut member.sent
             {
                 *mark = EARLIER;
             }
@@ -296,7 +309,8 @@ impl Faults {
     fn add_faults(&self, state: &Replicas, actions: &mut Vec<Action>) {
         let down = NODES.into_iter().find(|node| state.members[*node].standing.is_none());
         if let Some(node) = down {
-            for flaw in [0, 1].into_iter().filter(|it| *it == 0 || self.0 != Scenario::NewerProgram) {
+            for flaw in [0, 1].into_iter().filter(|it| *it == 0 || self.0 != Scenario::NewerProgram)
+            {
                 if self.0 != Scenario::WrongReplays {
                     actions.push(Action::Return { node, flaw, replays: false });
                 }
@@ -406,7 +420,9 @@ impl Model for Faults {
             all.push(witness("a majority outvotes the leader", |_, it| {
                 it.logged.named.is_none() && !it.logged.serves(id(it.leader))
             }));
-            all.push(witness("one of three copies is named", |_, it| it.logged.differing.len() == 2));
+            all.push(witness("one of three copies is named", |_, it| {
+                it.logged.differing.len() == 2
+            }));
         }
 
         if self.0 == Scenario::Bytes {

@@ -42,7 +42,13 @@ struct ExaminedSuspicion {
 
 impl RoundPace {
     pub(crate) fn new(now: Instant) -> RoundPace {
-        RoundPace { mark: Index::ZERO, began: now, snapshots: 0, wanted_since: None, examined: None }
+        RoundPace {
+            mark: Index::ZERO,
+            began: now,
+            snapshots: 0,
+            wanted_since: None,
+            examined: None,
+        }
     }
 
     /// How long this duty must still wait. `snapshots` counts those of this node.

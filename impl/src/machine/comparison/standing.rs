@@ -93,7 +93,11 @@ pub(crate) enum StandingEvent {
     Restored(Comparison),
     /// The node begins to hash its state at the latest mark.
     Hashing,
-    Hashed { summary: Option<Summary>, copy: Option<Arc<ValueCopy>>, cost: Duration },
+    Hashed {
+        summary: Option<Summary>,
+        copy: Option<Arc<ValueCopy>>,
+        cost: Duration,
+    },
     /// An earlier run of the node has reported this for the latest mark, which the node has just hashed.
     Replayed(Summary),
     /// The node has exported the state that differs since this mark.

@@ -37,7 +37,11 @@ fn round(it: &mut Comparison, mark: ComparisonEntry, reports: &[(u64, Option<u64
 /// A round of the nodes 1, 2 and 3, with these digests of a typed value.
 pub(super) fn typed_round(it: &mut Comparison, has_copies: bool, contents: [u64; 3]) {
     let reports: Vec<_> = (1..).zip(contents.map(Some)).collect();
-    round(it, ComparisonEntry::TypedMark { panel: panel(1, &[1, 2, 3], &[]), has_copies }, &reports);
+    round(
+        it,
+        ComparisonEntry::TypedMark { panel: panel(1, &[1, 2, 3], &[]), has_copies },
+        &reports,
+    );
 }
 
 pub(super) fn suspicion(contents: [u64; 3]) -> Comparison {
@@ -47,8 +51,12 @@ pub(super) fn suspicion(contents: [u64; 3]) -> Comparison {
 }
 
 fn find(it: &mut Comparison, from: u64, other: u64, finding: Finding) {
-    let entry =
-        ComparisonEntry::Finding { mark: it.mark, from: NodeId(from), other: NodeId(other), finding };
+    let entry = ComparisonEntry::Finding {
+        mark: it.mark,
+        from: NodeId(from),
+        other: NodeId(other),
+        finding,
+    };
     it.step(it.mark, entry);
 }
 
@@ -183,7 +191,10 @@ fn the_bytes_of_release_18_never_change() -> io::Result<()> {
             ComparisonEntry::TypedMark { panel: panel(1, &[1], &[2]), has_copies: true },
             b"\x03\x01\x01\x01\x01\x02\x01\x02\x01",
         ),
-        (ComparisonEntry::Report { mark, from: two, report }, b"\x04\x01\x02\x01\x08\x09\0\x05\x01\x01"),
+        (
+            ComparisonEntry::Report { mark, from: two, report },
+            b"\x04\x01\x02\x01\x08\x09\0\x05\x01\x01",
+        ),
         (self::report(1, 1, Some(7)), b"\x01\x01\x01\x01\x07\0\0"),
         (
             ComparisonEntry::Finding { mark, from: one, other: two, finding: Finding::Different },
@@ -203,7 +214,9 @@ fn the_bytes_of_release_18_never_change() -> io::Result<()> {
     comparison.write(&mut stored)?;
     dropped.write(&mut stored)?;
     let evidence = b"QEVIDEN1\x09\0\0\0\0\0\0\0\x02\x01\x01\x02\x01\x01\0\x01\x02";
-    assert!(stored.ends_with(&[&evidence[..], b"QDROPPD1\x06\0\0\0\0\0\0\0\x01\x03a.*\x02"].concat()));
+    assert!(
+        stored.ends_with(&[&evidence[..], b"QDROPPD1\x06\0\0\0\0\0\0\0\x01\x03a.*\x02"].concat())
+    );
 
     let (restored, rest) = Comparison::read(&stored[..])?;
     assert_eq!((restored, DroppedFields::read(rest)?.0), (comparison, dropped));

@@ -131,7 +131,9 @@ impl<M: StateMachine> Sessions<M> {
             replaced: None,
             standing: Arc::default(),
             lost_fields: DroppedFields::default(),
-            has_canonical_store: machine.durable_state().is_some_and(|it| it.has_canonical_snapshots()),
+            has_canonical_store: machine
+                .durable_state()
+                .is_some_and(|it| it.has_canonical_snapshots()),
             owes_snapshot: false,
             machine,
         }

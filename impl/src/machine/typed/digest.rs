@@ -19,7 +19,7 @@ use super::fingerprint::Fingerprint;
 use super::paths::without_declared;
 use super::stack::can_decode_here;
 use super::survey::TypeSurvey;
-use crate::machine::comparison::Digest;
+use crate::machine::comparison::{Digest, Summary};
 use crate::runtime::host::off_runtime;
 use crate::runtime::lock::lock;
 
@@ -36,7 +36,15 @@ impl KnownOrders {
         &self,
         value: &T,
     ) -> Result<Digest, String> {
-        TypeSurvey::of(value, &DecodeProgress::pausing()).check_unshared()?;
+        self.summary(value).map(|summary| summary.digest)
+    }
+
+    pub(super) fn summary<T: Serialize + DeserializeOwned>(
+        &self,
+        value: &T,
+    ) -> Result<Summary, String> {
+        let survey = TypeSurvey::of(value, &DecodeProgress::pausing());
+        survey.check_unshared()?;
 
         let may_have_order = |place: Place| match echo(value, place, Extent::Sample) {
             // A type may check its parts against each other, and then refuses a sample.
@@ -48,7 +56,7 @@ impl KnownOrders {
         let mut orders = lock(&self.0).clone();
         let digest = hash(value, &mut orders, |place| place.shape == Shape::List, may_have_order);
         *lock(&self.0) = orders;
-        digest
+        Ok(Summary { digest: digest?, form: survey.form.finish() })
     }
 }
 

@@ -11,10 +11,11 @@ use quorate_spec::EntryId;
 use quorate_sync::ValueStage;
 
 use super::cbor::DecodeProgress;
+use super::digest::same_values;
 use super::digest_costs::DigestCosts;
 use super::restore::restore_state;
 use super::{SharedValue, State, encoding};
-use crate::machine::comparison::Digest;
+use crate::machine::comparison::Summary;
 use crate::machine::level::ClusterLevel;
 use crate::runtime::host::off_runtime;
 
@@ -22,7 +23,10 @@ use crate::runtime::host::off_runtime;
 pub(crate) type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// Hashes a captured value.
-pub(crate) type ValueDigest = Box<dyn FnOnce() -> Result<Digest, String> + Send>;
+pub(crate) type ValueDigest = Box<dyn FnOnce() -> Result<Summary, String> + Send>;
+
+/// Encodes a captured value.
+pub(crate) type ValueEncoder = Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send>;
 
 /// The level and the shared value of a typed machine.
 #[derive(Clone)]
@@ -108,6 +112,25 @@ impl TypedParts {
         Box::new(|| Err(why.to_owned()))
     }
 
+    /// Captures the value, so that other members can compare it with their values.
+    pub(crate) fn copy(&self) -> ValueEncoder {
+        self.value.copy()
+    }
+
+    /// See [`same_values`].
+    pub(crate) fn same_values(
+        &self,
+        ours: &[u8],
+        theirs: &[u8],
+        ignored: &[&str],
+    ) -> Result<bool, String> {
+        self.value.same_values(ours, theirs, ignored)
+    }
+
+    pub(crate) fn dropped_fields(&self) -> &'static [&'static str] {
+        self.value.dropped_fields()
+    }
+
     /// Is true while the node's last snapshot has failed.
     pub(crate) fn failure_flag(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.value.flags().snapshot_has_failed)
@@ -116,7 +139,7 @@ impl TypedParts {
     /// A hash of the value that ignores the order of its maps and sets.
     pub(crate) fn hash_map_digest(&self) -> Option<u64> {
         // The caller's thread may lack the stack for a deep value.
-        off_runtime(|| Arc::clone(&self.value).digest()()).ok().map(|digest| digest.order)
+        off_runtime(|| Arc::clone(&self.value).digest()()).ok().map(|summary| summary.digest.order)
     }
 }
 
@@ -126,6 +149,9 @@ pub(super) trait AnyValue: Any + Send + Sync {
     fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String>;
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter;
     fn digest(self: Arc<Self>) -> ValueDigest;
+    fn copy(&self) -> ValueEncoder;
+    fn same_values(&self, ours: &[u8], theirs: &[u8], ignored: &[&str]) -> Result<bool, String>;
+    fn dropped_fields(&self) -> &'static [&'static str];
 }
 
 impl<S: State> AnyValue for SharedValue<S> {
@@ -163,14 +189,27 @@ impl<S: State> AnyValue for SharedValue<S> {
     fn digest(self: Arc<Self>) -> ValueDigest {
         let costs = &self.flags.digest_costs;
         if costs.favour_hash_in_place() {
-            let hash = || self.value.blocking_read(|value| self.orders.digest(&value.state));
+            let hash = || self.value.blocking_read(|value| self.orders.summary(&value.state));
             // A panic must not end the state machine's thread.
             let digest = costs.measure_hash(|| catch_unwind(AssertUnwindSafe(hash)));
             return Box::new(|| digest.unwrap_or_else(|panic| resume_unwind(panic)));
         }
 
         let state = costs.measure_clone(|| self.value.blocking_read(|value| value.state.clone()));
-        Box::new(move || self.flags.digest_costs.measure_hash(|| self.orders.digest(&state)))
+        Box::new(move || self.flags.digest_costs.measure_hash(|| self.orders.summary(&state)))
+    }
+
+    fn copy(&self) -> ValueEncoder {
+        let state = self.value.blocking_read(|value| value.state.clone());
+        Box::new(|| encoding::encode_state(state))
+    }
+
+    fn same_values(&self, ours: &[u8], theirs: &[u8], ignored: &[&str]) -> Result<bool, String> {
+        same_values::<S>(ours, theirs, ignored)
+    }
+
+    fn dropped_fields(&self) -> &'static [&'static str] {
+        S::DROPPED_FIELDS
     }
 }
 

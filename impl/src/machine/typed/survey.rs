@@ -6,7 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 
 use super::cbor::DecodeProgress;
-use super::cbor::writer::{Collection, TokenSink, emit};
+use super::cbor::writer::{Collection, Place, TokenSink, emit};
+use super::form::FormHasher;
 use super::stack::levels_of_this_thread;
 
 /// Every text in here is a part of the program, so a message may quote it.
@@ -16,6 +17,7 @@ pub(super) struct TypeSurvey {
     names: HashSet<&'static [u8]>,
     /// A type such as `Arc<Mutex<_>>`, through which a clone changes with its original.
     shared_cell: Option<&'static str>,
+    pub(super) form: FormHasher,
 }
 
 impl TypeSurvey {
@@ -60,15 +62,26 @@ impl Surveyor<'_, '_> {
 }
 
 impl TokenSink for Surveyor<'_, '_> {
-    fn scalar(&mut self, _: &[u8], _: &[u8]) {
+    fn scalar(&mut self, head: &[u8], body: &[u8]) {
         self.progress.step();
+        self.found.form.scalar(head, body);
     }
 
-    fn open(&mut self, _: Collection) {}
+    fn string(&mut self, _: Place, head: &[u8], body: &[u8]) {
+        self.progress.step();
+        self.found.form.string(head, body);
+    }
 
-    fn close(&mut self) {}
+    fn open(&mut self, collection: Collection) {
+        self.found.form.open(collection);
+    }
+
+    fn close(&mut self) {
+        self.found.form.close();
+    }
 
     fn name(&mut self, name: &'static str) {
+        self.found.form.name(name);
         if self.is_new(name) {
             self.found.names.insert(name.as_bytes());
         }

@@ -124,7 +124,10 @@ async fn comparison_in(snapshot: StateBytes, host: &impl NodeHost) -> Option<Com
     result.await.ok()
 }
 
-async fn on_file<T: Send + 'static>(file: &Path, work: fn(&Path) -> io::Result<T>) -> io::Result<T> {
+async fn on_file<T: Send + 'static>(
+    file: &Path,
+    work: fn(&Path) -> io::Result<T>,
+) -> io::Result<T> {
     let file = file.to_owned();
     spawn_blocking(move || work(&file)).await?
 }
@@ -133,7 +136,8 @@ fn refuse_data(file: &Path) -> io::Result<()> {
     if !file.metadata().is_ok_and(|it| it.len() > 0) {
         return Ok(());
     }
-    let why = "it exists, and the export of a state that differs replaces nothing. Choose another name";
+    let why =
+        "it exists, and the export of a state that differs replaces nothing. Choose another name";
     Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
 }
 

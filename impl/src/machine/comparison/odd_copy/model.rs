@@ -128,10 +128,13 @@ impl Model for Replacement {
             Property::<Self>::always(SURVIVES, |_, it| {
                 !it.differs() || it.stage != Stage::Installed || it.has_file
             }),
-            Property::<Self>::always("HealthyNodeExportsNothing", |_, it| it.differs() || !it.has_file),
-            Property::<Self>::sometimes("the node catches up after a kill in its export", |_, it| {
-                it.was_killed_in_export && it.stage == Stage::Installed
+            Property::<Self>::always("HealthyNodeExportsNothing", |_, it| {
+                it.differs() || !it.has_file
             }),
+            Property::<Self>::sometimes(
+                "the node catches up after a kill in its export",
+                |_, it| it.was_killed_in_export && it.stage == Stage::Installed,
+            ),
         ]
     }
 }
