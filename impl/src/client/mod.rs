@@ -3,6 +3,7 @@
 pub(crate) mod abandoned;
 mod barrier;
 pub(crate) mod comparing;
+mod copies;
 mod detached;
 mod direct_write;
 pub(crate) mod export;
@@ -22,5 +23,6 @@ mod retry;
 mod route;
 pub(crate) mod session;
 pub(crate) mod session_pool;
+pub(crate) mod shared;
 mod snapshot_requests;
 pub(crate) mod typed_first_state;

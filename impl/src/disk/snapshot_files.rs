@@ -7,12 +7,14 @@
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::mem::DropGuard;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, mpsc};
+use std::sync::{Arc, MutexGuard, mpsc};
 use std::thread;
 
 use quorate_spec::{EntryId, Index, Term};
+use quorate_sync::FileIndex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::disk::device::{DiskFile, DiskFolder};
@@ -20,7 +22,6 @@ use crate::disk::error::OpenError;
 use crate::disk::format::{put, put_id};
 use crate::disk::log_writer::Job;
 use crate::runtime::background::{BYTES_PER_PAUSE, is_slow, pause};
-use crate::runtime::lock::lock;
 use crate::storage::StorageError;
 use crate::storage::chunks::{ChunkFiles, ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::record::MachineState;
@@ -36,12 +37,10 @@ pub(crate) struct SnapshotFiles<D> {
     pub(super) disk: D,
     seed: u64,
     pub(super) space: Arc<Space>,
-    /// Locked while a list is written or checked.
-    listing: Mutex<()>,
     /// Why the snapshot with which the log begins was not found.
     pub(super) loss: Option<(PathBuf, String)>,
     pub(crate) chunks: ChunkStore,
-    states: Mutex<SnapshotIndex>,
+    states: FileIndex<SnapshotIndex>,
 }
 
 #[derive(Debug, Default)]
@@ -83,10 +82,9 @@ impl<D: DiskFolder> SnapshotFiles<D> {
             disk,
             seed,
             space,
-            listing: Mutex::default(),
             loss: None,
             chunks: ChunkStore::on(Arc::new(folder), D::CHUNK, present),
-            states: Mutex::default(),
+            states: FileIndex::default(),
         };
         if list.is_some() {
             snapshots.recover(base)?;
@@ -164,16 +162,17 @@ impl<D: DiskFolder> SnapshotFiles<D> {
 
     /// Compares the list of a durable snapshot with what it should be, and returns its length.
     pub(super) fn check_list(&self, last: EntryId) -> io::Result<u64> {
-        let _listing = lock(&self.listing);
-        let Some(state) = self.durable().into_iter().find(|state| state.last == last) else {
-            return Ok(0);
-        };
+        self.states.check(|| {
+            let Some(state) = self.durable().into_iter().find(|state| state.last == last) else {
+                return Ok(0);
+            };
 
-        let list = read_file(&self.disk, &name(last))?;
-        if list != self.list_of(last, state.bytes.chunks()) {
-            return Err(damaged("it is not the list of a whole snapshot"));
-        }
-        Ok(list.len() as u64)
+            let list = read_file(&self.disk, &name(last))?;
+            if list != self.list_of(last, state.bytes.chunks()) {
+                return Err(damaged("it is not the list of a whole snapshot"));
+            }
+            Ok(list.len() as u64)
+        })
     }
 
     /// The chunks that have a file.
@@ -192,18 +191,16 @@ impl<D: DiskFolder> SnapshotFiles<D> {
             return Err(io::Error::new(io::ErrorKind::NotFound, what));
         }
 
-        let listing = lock(&self.listing);
-        self.save(last, &chunks)?;
-
-        let mut states = self.lock();
-        states.written.insert(last.index);
-        // The log may have gone on, or may have got another snapshot at this index.
-        let held = states.held.get_mut(&last.index).filter(|held| held.last == last);
-        if let Some(held) = held {
-            held.bytes = StateBytes::of(chunks);
-        }
-        let first_needed = states.first_needed;
-        drop((states, listing));
+        let save = || self.save(last, &chunks).map(|()| chunks);
+        let first_needed = self.states.write(save, |states, chunks| {
+            states.written.insert(last.index);
+            // The log may have gone on, or may have got another snapshot at this index.
+            let held = states.held.get_mut(&last.index).filter(|held| held.last == last);
+            if let Some(held) = held {
+                held.bytes = StateBytes::of(chunks);
+            }
+            states.first_needed
+        })?;
 
         self.remove_lists_before(first_needed);
         self.chunks.sweep();
@@ -251,8 +248,7 @@ impl<D: DiskFolder> SnapshotFiles<D> {
     }
 
     fn lock(&self) -> MutexGuard<'_, SnapshotIndex> {
-        // No code panics while it holds this lock.
-        lock(&self.states)
+        self.states.lock()
     }
 
     /// Writes the list of chunks. The snapshot is durable when this returns.
@@ -392,8 +388,14 @@ pub(crate) struct StateWriter<D> {
 impl<D: DiskFolder> StateWriter<D> {
     /// Writes until the storage is closed, or until the log writer has ended.
     pub(crate) fn run(self) {
-        // Reports a panic of this thread through `jobs`.
-        let _alarm = PanicReporter(&self.jobs);
+        // Otherwise a write that needs a snapshot would wait for ever after a panic of this thread.
+        let _alarm = DropGuard::new(&self.jobs, |jobs| {
+            if thread::panicking() {
+                // If the log writer has ended too, the node already knows.
+                let _ = jobs.send(Job::Failed(StorageError::WriterGone));
+            }
+        });
+
         while let Ok(state) = self.queue.recv() {
             #[cfg(test)]
             assert_ne!(state.last.index, super::panics::PLANTED, "planted");
@@ -408,19 +410,6 @@ impl<D> Drop for StateWriter<D> {
     fn drop(&mut self) {
         // Another process may open the directory soon.
         self.snapshots.chunks.close();
-    }
-}
-
-/// Reports a panic of the snapshot thread to the log writer. Otherwise nobody would notice, and a
-/// write that needs a snapshot would wait for ever.
-struct PanicReporter<'a>(&'a quorate_sync::Sender<Job>);
-
-impl Drop for PanicReporter<'_> {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            // If the log writer has ended too, the node already knows.
-            let _ = self.0.send(Job::Failed(StorageError::WriterGone));
-        }
     }
 }
 

@@ -14,13 +14,14 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::mem::DropGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use quorate_spec::{EntryId, NodeId, ReadView, Term};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tracing::warn;
+use tracing::{Instrument, warn};
 
 use self::letter::Letter;
 use self::questions::{AskError, Question, Questions};
@@ -132,15 +133,6 @@ impl ForwardedProposals {
     }
 }
 
-/// Removes the ticket when its owner stops waiting, for any reason.
-struct Ticket<'a, T>(&'a Mutex<BTreeMap<u64, T>>, u64);
-
-impl<T> Drop for Ticket<'_, T> {
-    fn drop(&mut self) {
-        lock(self.0).remove(&self.1);
-    }
-}
-
 /// Sends a letter, and returns a future that ends if the letter or its answer may be lost. `None` if the letter
 /// was not sent.
 fn send_and_watch(transport: &dyn Transport, to: NodeId, letter: &Letter) -> Option<Disconnection> {
@@ -151,6 +143,7 @@ fn send_and_watch(transport: &dyn Transport, to: NodeId, letter: &Letter) -> Opt
 
 /// What a forwarder uses of the node on which it runs.
 pub(crate) struct OwnNode {
+    pub(crate) id: NodeId,
     pub(crate) proposer: Proposer,
     /// Shows who leads.
     pub(crate) view: watch::Receiver<ReadView>,
@@ -173,7 +166,7 @@ impl Forwarder {
         limits: &Limits,
         first: u64,
     ) -> Forwarder {
-        let OwnNode { proposer, view, members, outcomes, standing, known } = node;
+        let OwnNode { id, proposer, view, members, outcomes, standing, known } = node;
         let shared = ForwardedProposals {
             next: AtomicU64::new(first),
             room: Semaphore::new(limits.forwarded_proposals),
@@ -196,9 +189,12 @@ impl Forwarder {
         let server = forwarder.clone();
         // The commands of other nodes have room of their own.
         let room = Arc::new(Semaphore::new(limits.forwarded_proposals));
-        tokio::spawn(async move {
-            while panics("receiving forwarded commands", server.serve(&mut letters, &room)).await {}
-        });
+        let task = async move {
+            while panics(id, "receiving forwarded commands", server.serve(&mut letters, &room))
+                .await
+            {}
+        };
+        tokio::spawn(task.in_current_span());
         forwarder
     }
 
@@ -220,7 +216,7 @@ impl Forwarder {
         let (logged, named) = oneshot::channel();
         let expected = self.outcomes.expect();
         self.wait(number, leader, client, logged);
-        let ticket = Ticket(&self.shared.waiting, number);
+        let ticket = DropGuard::new(number, |number| drop(self.shared.waiting().remove(&number)));
 
         // After the node has stopped, nobody hands out answers or gives commands up.
         if self.proposer.is_closed() {
@@ -416,7 +412,7 @@ impl Forwarder {
         entry: Payload,
         logged: &Arc<OnceLock<EntryId>>,
     ) -> Result<Applied, ProposeError> {
-        let _in_flight = self.proposer.writes.begin()?;
+        let _in_flight = self.proposer.begin_write()?;
         let mut outcome =
             std::pin::pin!(self.proposer.propose_and_tell(entry, Some(Arc::clone(logged))));
 
