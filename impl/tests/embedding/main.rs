@@ -19,6 +19,7 @@ mod suspicions;
 mod typed;
 mod typed_losses;
 mod typed_orders;
+mod upgrade_check;
 mod upgrades;
 mod uuid_keys;
 mod waiting;

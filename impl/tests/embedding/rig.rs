@@ -12,7 +12,7 @@ use quorate::spec::{Configuration, Instant};
 use quorate::tcp::{Addresses, ClusterId, Security};
 use quorate::{
     Begin, Builder, Cluster, Handle, Limits, NodeId, Params, ReadLevel, Replica, RunningNode, Site,
-    State, StateMachine, TypedMachine,
+    StartError, State, StateMachine, TypedMachine,
 };
 use serde::{Deserialize, Serialize};
 
@@ -144,12 +144,19 @@ impl Hosts {
     }
 
     pub(crate) fn start<S: State>(&self, id: u64) -> (RunningNode, Replica<S>) {
+        self.try_start(id).expect("it starts")
+    }
+
+    pub(crate) fn try_start<S: State>(
+        &self,
+        id: u64,
+    ) -> Result<(RunningNode, Replica<S>), StartError> {
         let builder = builder(id).limits(Limits { entries_kept_for_peers: 1, ..Limits::default() });
         let disk = self.1[id as usize].open();
         let wire = self.0.attach(NodeId(id), 1_024);
-        let node = builder.start(disk, wire, TypedMachine::<S>::default()).expect("it starts");
+        let node = builder.start(disk, wire, TypedMachine::<S>::default())?;
         let replica = replica(node.handle());
-        (node, replica)
+        Ok((node, replica))
     }
 }
 

@@ -68,6 +68,7 @@ macro_rules! version {
         }
     };
 }
+pub(crate) use version;
 
 version!(Plain { data: Vec<u8>, note: Option<u8> }, level 0, drops &[], |it, byte| it.data.push(byte));
 version!(

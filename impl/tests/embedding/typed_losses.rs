@@ -75,7 +75,11 @@ async fn a_snapshot_is_refused_if_two_of_its_keys_become_equal() -> Outcome {
     let refused = lower_the_case(["Zoe", "zoe"]).await?.expect_err("a balance would be gone");
     assert_matches!(refused, NodeError::Start(StartError::OtherType { .. }));
     let why = refused.to_string();
-    assert!(why.contains("two keys that become equal in `value`") && !why.to_lowercase().contains("zoe"), "{why}");
+    assert!(
+        why.contains("two keys that become equal in `value`")
+            && !why.to_lowercase().contains("zoe"),
+        "{why}"
+    );
 
     assert_eq!(lower_the_case(["Zoe", "ann"]).await??, 2);
     Ok(())

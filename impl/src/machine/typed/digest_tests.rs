@@ -115,10 +115,10 @@ fn a_hash_order_in_any_disguise_is_no_difference() {
     #[derive(Serialize, Deserialize)]
     #[serde(untagged)]
     enum Mixed {
-        List(Vec<u16>),
-        Bag((Bag,)),
+        List(Vec<bool>),
+        Bag(Bag),
     }
-    let mixed = || (Mixed::List(vec![1, 2]), Mixed::Bag((bag(),)));
+    let mixed = || (Mixed::List(vec![true, false]), Mixed::Bag(bag()));
     assert_eq!(are_equal(&mixed(), &mixed()), Ok(true));
 }
 
