@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::handle::Handle;
 use crate::client::shared::SharedParts;
+use crate::machine::comparison::standing::Standing;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions;
@@ -70,8 +71,11 @@ impl SharedParts {
         }
     }
 
-    /// The highest level that all members know. `None` if one is silent, or the members change.
+    /// The highest level that all members know. `None` if one is silent or checks its replay, or the members change.
     async fn common_level(&self) -> Option<ClusterLevel> {
+        if self.comparison.standing.look(Standing::holds_level_down) {
+            return None;
+        }
         let members = self.present_and_coming_members().await?;
 
         let mut common = self.wanted_level();

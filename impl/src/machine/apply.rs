@@ -12,6 +12,7 @@ use crate::machine::batch_pace::BatchPace;
 use crate::machine::comparison::odd_copy::OddCopy;
 use crate::machine::comparison::pace::SnapshotRest;
 use crate::machine::comparison::replay::LoggedDigest;
+use crate::machine::comparison::standing::StandingEvent;
 use crate::machine::export::{ExportJob, Exporter};
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::{PendingProposals, ProposalAnswer};
@@ -307,6 +308,9 @@ impl Applier {
 
         let (mut delivery, queue) = ApplyQueue::new(last.index, limits);
         delivery.odd_copy.standing = Arc::clone(&machine.standing);
+        if logged_digest.is_some() {
+            machine.standing.step(StandingEvent::Replaying);
+        }
         if is_durable {
             delivery.durable = Some(last.index);
         }

@@ -125,21 +125,38 @@ impl<const FEE: u64, const LEVEL: u32> State for Account<FEE, LEVEL> {
     }
 }
 
-/// The balance after an upgrade of all nodes at once.
-async fn balance_with_fee<const FEE: u64>()
--> Result<Result<u64, ReplicaError>, Box<dyn std::error::Error>> {
-    let hosts = Hosts::new();
-    for (node, _) in compared_three::<Account<5, 0>>(&hosts).await? {
+async fn upgrade_all<const FEE: u64>(
+    hosts: &Hosts,
+) -> Result<[(RunningNode, Replica<Account<FEE, 1>>); 3], Box<dyn std::error::Error>> {
+    for (node, _) in compared_three::<Account<5, 0>>(hosts).await? {
         node.shutdown().await;
     }
-    let nodes = [0, 1, 2].map(|id| hosts.start::<Account<FEE, 1>>(id).1);
-    Ok(nodes[0].read(|it| it.balance).await)
+    Ok([0, 1, 2].map(|id| hosts.start(id)))
 }
 
 #[tokio::test]
-async fn an_upgrade_of_all_nodes_cannot_change_an_old_fee() -> Outcome {
-    let balances = tokio::try_join!(balance_with_fee::<5>(), balance_with_fee::<25>())?;
-    assert_eq!(balances, (Ok(990), Err(ReplicaError::StateDiffers)));
+async fn an_upgrade_of_all_nodes_with_the_old_fee_serves_and_raises_the_level() -> Outcome {
+    let [(_, a), _b, _c] = upgrade_all::<5>(&Hosts::new()).await?;
+    assert_eq!(a.read(|it| it.balance).await?, 990);
+    eventually("the level rises", || (a.handle().level() == 1).then_some(())).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_upgrade_of_all_nodes_with_another_fee_does_not_serve_and_can_be_rolled_back() -> Outcome
+{
+    let hosts = Hosts::new();
+    let nodes = upgrade_all::<25>(&hosts).await?;
+    assert_eq!(nodes[0].1.read(|it| it.balance).await, Err(ReplicaError::StateDiffers));
+    await_differing(&nodes.each_ref().map(|it| it.1.handle()), &[0, 1, 2]).await;
+
+    for (node, _) in nodes {
+        node.shutdown().await;
+    }
+    let nodes = [0, 1, 2].map(|id| hosts.start::<Account<5, 0>>(id).1);
+    let balance =
+        eventually_async("a node serves", async || nodes[0].read(|it| it.balance).await.ok());
+    assert_eq!(balance.await, 990);
     Ok(())
 }
 

@@ -71,13 +71,12 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     /// Hashes the state at the mark of the node's last report. No later entry is applied meanwhile, so no read sees
     /// a state that fails this check.
     pub(in crate::machine) fn check_replay(&mut self, mark: EntryId) -> Result<(), String> {
-        let Some(logged) = self.logged_digest.take() else { return Ok(()) };
-        let Some(hash) = self.capture(mark)? else { return Ok(()) };
-        hash();
-
-        if !self.machine.has_lost_fields() {
-            self.machine.standing.step(StandingEvent::Replayed(logged.summary));
+        if let Some(hash) = self.capture(mark)? {
+            hash();
         }
+
+        let logged = self.logged_digest.take().filter(|_| !self.machine.has_lost_fields());
+        self.machine.standing.step(StandingEvent::Replayed(logged.map(|it| it.summary)));
         Ok(())
     }
 

@@ -208,7 +208,7 @@ impl Replicas {
 
         if self.scenario == Scenario::WrongReplays {
             member.finish_hash();
-            let logged = StandingEvent::Replayed(summary([self.writes, 0], 0));
+            let logged = StandingEvent::Replayed(Some(summary([self.writes, 0], 0)));
             member.standing.iter_mut().for_each(|it| it.step(logged.clone()));
         }
     }

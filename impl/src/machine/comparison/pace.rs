@@ -38,6 +38,9 @@ struct ExaminedSuspicion {
     at: Instant,
     /// The time until the same suspicion is examined again.
     rest: Duration,
+    /// How long its round waits for findings, and whether some are still missing.
+    patience: Duration,
+    lacks_findings: bool,
 }
 
 impl RoundPace {
@@ -87,8 +90,14 @@ impl RoundPace {
             Some(earlier) => (2 * earlier.rest).min(LONGEST_REPETITION),
             None => FIRST_REPETITION,
         };
+        // Copies that were too slow for one round get twice the time in the next one.
+        let unfinished = self.earlier_examination(standing).filter(|it| it.lacks_findings);
+        let patience =
+            unfinished.map_or(FIRST_REPETITION, |it| (2 * it.patience).min(LONGEST_REPETITION));
+
         let groups = standing.comparison.digest_groups();
-        self.examined = Some(ExaminedSuspicion { groups, at: now, rest });
+        self.examined =
+            Some(ExaminedSuspicion { groups, at: now, rest, patience, lacks_findings: false });
     }
 
     fn follow(&mut self, standing: &Standing, snapshots: u64, now: Instant) {
@@ -102,9 +111,11 @@ impl RoundPace {
 
         let is_over = comparison.is_complete() && comparison.has_equal_digests();
         if comparison.has_copies() {
-            // The copies of a large value cost more than the first rest allows.
-            let least = standing.cost * COSTS_PER_ROUND;
-            self.examined.iter_mut().for_each(|it| it.rest = it.rest.max(least));
+            if let Some(examined) = &mut self.examined {
+                // The copies of a large value cost more than the first rest allows.
+                examined.rest = examined.rest.max(standing.cost * COSTS_PER_ROUND);
+                examined.lacks_findings = comparison.awaits_findings();
+            }
         } else if is_over || comparison.evidence.has_first_report {
             self.examined = None;
         }
@@ -119,9 +130,9 @@ impl RoundPace {
         if !standing.comparison.is_complete() {
             length = length.max(PATIENCE + standing.cost * COSTS_OF_PATIENCE);
         }
-        // Copies that are too slow for one round get twice the time in the next one.
         if standing.comparison.awaits_findings() {
-            length = length.max(self.examined.as_ref().map_or(FIRST_REPETITION, |it| it.rest));
+            let patience = self.examined.as_ref().map_or(FIRST_REPETITION, |it| it.patience);
+            length = length.max(patience + standing.cost * COSTS_PER_ROUND);
         }
         length
     }
@@ -209,6 +220,23 @@ mod tests {
         assert_eq!(pace.wait(&standing, Duty::Confirm, 0, now), LONGEST_REPETITION);
         standing.comparison.evidence.has_first_report = true;
         assert_eq!(pace.wait(&standing, Duty::Confirm, 0, now), PAUSE, "a member has restarted");
+    }
+
+    #[test]
+    fn a_round_waits_longer_for_findings_only_after_a_round_that_has_lacked_some() {
+        let now = Instant::now();
+        let mut pace = RoundPace::new(now);
+        let mut standing = Standing::default();
+        standing.comparison = suspicion([7, 7, 8]);
+        for _ in 0..5 {
+            pace.examines(&standing, now);
+        }
+
+        for seconds in [15, 30, 60] {
+            typed_round(&mut standing.comparison, true, [7, 7, 8]);
+            assert_eq!(pace.wait(&standing, Duty::Mark, 0, now).as_secs(), seconds);
+            pace.examines(&standing, now);
+        }
     }
 
     #[test]

@@ -54,6 +54,8 @@ enum ReplayCheck {
     /// The result of an earlier run stays, if the comparison has one.
     #[default]
     Unchecked,
+    /// The replay has yet to reach the mark of the last report.
+    Pending,
     Passed,
     FailedAt(Index),
 }
@@ -98,8 +100,10 @@ pub(crate) enum StandingEvent {
         copy: Option<Arc<ValueCopy>>,
         cost: Duration,
     },
+    /// The log has a report that the node will check.
+    Replaying,
     /// An earlier run of the node has reported this for the latest mark, which the node has just hashed.
-    Replayed(Summary),
+    Replayed(Option<Summary>),
     /// The node has exported the state that differs since this mark.
     Exported(Index),
 }
@@ -129,6 +133,7 @@ impl Standing {
                     _ => OwnDigest::Missing,
                 };
             }
+            StandingEvent::Replaying => self.replay = ReplayCheck::Pending,
             StandingEvent::Replayed(logged) => self.check_replay(logged),
             StandingEvent::Exported(since) => self.exported = Some(since),
         }
@@ -164,8 +169,10 @@ impl Standing {
 
     /// Two digests of one node prove something only if its program has encoded the value in the same way. Their
     /// orders prove nothing, because a text may list a hash set.
-    fn check_replay(&mut self, logged: Summary) {
-        let OwnDigest::Taken(mark, Some(own)) = self.own else { return };
+    fn check_replay(&mut self, logged: Option<Summary>) {
+        self.replay = ReplayCheck::Unchecked;
+        let (OwnDigest::Taken(mark, Some(own)), Some(logged)) = (self.own, logged) else { return };
+
         if own.digest.content == logged.digest.content {
             self.replay = ReplayCheck::Passed;
         } else if own.form == logged.form && !self.comparison.evidence.digests_vary {
@@ -240,10 +247,15 @@ impl Standing {
     /// Whether a replay has given this node another state than it had reported before.
     pub(crate) fn contradicts_log(&self) -> bool {
         match self.replay {
-            ReplayCheck::Unchecked => self.is_known_to_contradict(),
+            ReplayCheck::Unchecked | ReplayCheck::Pending => self.is_known_to_contradict(),
             ReplayCheck::Passed => false,
             ReplayCheck::FailedAt(_) => true,
         }
+    }
+
+    /// Whether the cluster's level must not rise, because an operator may still need the earlier program.
+    pub(crate) fn holds_level_down(&self) -> bool {
+        self.replay == ReplayCheck::Pending || self.contradicts_log()
     }
 
     /// Whether this run or an earlier one has replayed wrongly, and no round has cleared the node since.

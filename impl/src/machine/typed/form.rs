@@ -22,6 +22,8 @@ pub(super) struct FormHasher {
     /// The innermost collection, and those around it.
     current: OpenCollection,
     outer: Vec<OpenCollection>,
+    /// Whether the next item is a plain `str`. Under `flatten` and `tag`, serde passes names on in that way.
+    is_name_next: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -34,14 +36,23 @@ struct OpenCollection {
 
 impl Default for FormHasher {
     fn default() -> FormHasher {
-        let current = OpenCollection::default();
-        FormHasher { features: HashSet::new(), recent: [0; RECENT], current, outer: Vec::new() }
+        FormHasher {
+            features: HashSet::new(),
+            recent: [0; RECENT],
+            current: OpenCollection::default(),
+            outer: Vec::new(),
+            is_name_next: false,
+        }
     }
 }
 
 impl FormHasher {
-    pub(super) fn name(&mut self, name: &str) {
-        self.current.field = xxh3_64(name.as_bytes());
+    pub(super) fn value(&mut self, type_name: &str) {
+        self.is_name_next = type_name == "str";
+    }
+
+    pub(super) fn name(&mut self, name: &[u8]) {
+        self.current.field = xxh3_64(name);
         self.current.names = self.current.names.wrapping_add(self.current.field);
     }
 
@@ -57,6 +68,9 @@ impl FormHasher {
     }
 
     pub(super) fn string(&mut self, head: &[u8], body: &[u8]) {
+        if self.is_name_next {
+            return self.name(body);
+        }
         self.note(match (head[0] >> 5, time_zone(body)) {
             (TEXT, Some(zone)) => xxh3_64(zone),
             (TEXT, None) => TEXT.into(),
@@ -149,6 +163,21 @@ mod tests {
         assert_ne!(form(Account { balance: 1 }), form(Account { balance: "1" }));
         assert_ne!(form(vec![1_u8]), form(ciborium::Value::Bytes(vec![1])));
         assert_ne!(form("2027-01-08T18:00:00+01:00"), form("2027-01-08T17:00:00Z"));
+    }
+
+    #[test]
+    fn a_flattened_field_belongs_to_the_form_and_a_key_does_not() {
+        #[derive(Serialize)]
+        struct Flat<T> {
+            limit: u8,
+            #[serde(flatten)]
+            rest: T,
+        }
+
+        let with_field = Flat { limit: 1, rest: Account { balance: 0 } };
+        assert_ne!(form(Flat { limit: 1, rest: () }), form(with_field));
+        let keyed = |key: &str| form(BTreeMap::from([(key.to_owned(), 1)]));
+        assert_eq!(keyed("Ann"), keyed("Bob"));
     }
 
     /// A node compares this number with that of its earlier release.

@@ -81,13 +81,14 @@ impl TokenSink for Surveyor<'_, '_> {
     }
 
     fn name(&mut self, name: &'static str) {
-        self.found.form.name(name);
+        self.found.form.name(name.as_bytes());
         if self.is_new(name) {
             self.found.names.insert(name.as_bytes());
         }
     }
 
     fn value(&mut self, type_name: &'static str) {
+        self.found.form.value(type_name);
         if self.is_new(type_name) && has_shared_cell(type_name) {
             self.found.shared_cell.get_or_insert(type_name);
         }

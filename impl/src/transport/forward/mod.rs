@@ -26,7 +26,7 @@ use tracing::{Instrument, warn};
 use self::letter::Letter;
 use self::questions::{AskError, Question, Questions};
 use crate::machine::Applied;
-use crate::machine::comparison::standing::SharedStanding;
+use crate::machine::comparison::standing::{SharedStanding, Standing};
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::outcomes::RecentOutcomes;
@@ -372,7 +372,9 @@ impl Forwarder {
             }
             Letter::Answer { ticket, answer } => self.questions.answered(from, ticket, answer),
             Letter::AskLevel { ticket } => {
-                let letter = Letter::Answer { ticket, answer: Some(self.known.to_announcement()) };
+                let is_ready = !self.standing.look(Standing::holds_level_down);
+                let answer = is_ready.then(|| self.known.to_announcement());
+                let letter = Letter::Answer { ticket, answer };
                 // If the answer is lost, the leader asks again.
                 let _ = self.transport.send_letter(from, letter.to_bytes());
             }
