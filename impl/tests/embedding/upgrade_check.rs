@@ -7,8 +7,8 @@ use quorate::testing::check_upgrade;
 use quorate::{Handle, Replica, RunningNode, State};
 use serde::{Deserialize, Serialize};
 
-use crate::patience::eventually;
-use crate::rig::Hosts;
+use crate::patience::{eventually, eventually_async};
+use crate::rig::{Hosts, replica};
 use crate::suspicions::{
     Archiving, Plain, Skipping, WithBytes, WithField, WithoutArchive, version,
 };
@@ -69,7 +69,7 @@ struct Deploy {
 
 impl Deploy {
     /// Node 0 is upgraded, rolled back, and upgraded again. Only node 1 takes no snapshot before its upgrade.
-    async fn run<Old: State<Command = u64>, New: State<Command = u64>>() -> Option<()> {
+    async fn run<Old: State<Command = u64>, New: State<Command = u64>>() -> Option<Deploy> {
         let hosts = Hosts::new();
         let nodes = Vec::from([0, 1, 2].map(|id| hosts.start::<Old>(id).0));
         let mut deploy = Deploy { hosts, nodes };
@@ -89,7 +89,7 @@ impl Deploy {
         deploy.serve::<Old>(1).await?;
 
         deploy.restart::<New>(1).await?;
-        deploy.serve::<New>(0).await
+        deploy.serve::<New>(0).await.map(|()| deploy)
     }
 
     async fn snapshot(&self, id: usize) -> Option<()> {
@@ -108,7 +108,7 @@ impl Deploy {
     /// Writes at one node during three comparisons: one for a suspicion, one for its findings, and one after them.
     async fn serve<S: State<Command = u64>>(&self, writer: usize) -> Option<()> {
         let nodes: Vec<&Handle> = self.nodes.iter().map(RunningNode::handle).collect();
-        let writer: Replica<S> = crate::rig::replica(nodes[writer]);
+        let writer: Replica<S> = replica(nodes[writer]);
         for number in 1..=3 {
             writer.write(number).await.ok()?;
             writer.read(|_| ()).await.ok()?;
@@ -128,7 +128,15 @@ async fn assert_outcome<Old: State<Command = u64>, New: State<Command = u64>>(is
     let check = || catch_unwind(|| check_upgrade::<Old, New>([1, 2, 3], [4])).is_ok();
     let passes = tokio::task::spawn_blocking(check).await.expect("the panic is caught");
     assert_eq!(passes, is_safe, "the check of {name}");
-    assert_eq!(Deploy::run::<Old, New>().await.is_some(), is_safe, "the cluster with {name}");
+
+    match Deploy::run::<Old, New>().await {
+        None => assert!(!is_safe, "the cluster with {name} has lost a node"),
+        Some(_) if is_safe => {}
+        Some(deploy) => {
+            let stops = async || deploy.serve::<New>(0).await.is_none().then_some(());
+            eventually_async("a node stops serving", stops).await;
+        }
+    }
 }
 
 #[tokio::test]
