@@ -63,7 +63,7 @@
 //! effects of each step. These decisions about safety remain:
 //!
 //! * With whom a node talks. The built-in transport refuses a node that lost its disk, and waits for all founders of a
-//!   new cluster (`src/peers/founding.rs`). To the protocol, this looks like a cut link.
+//!   new cluster (`src/peers/founding`). To the protocol, this looks like a cut link.
 //! * Which peers are old copies or twins, and whether a leader lacks this node's committed entries. The
 //!   node refuses all three.
 //! * How long a node that restarts with other settings waits for its old promise to end.
@@ -251,6 +251,7 @@ pub use node::builder::Builder;
 pub use node::open::{Begin, NodeError, Site, TcpNode};
 pub use node::salvage::{Salvage, SalvageError, Salvaged};
 pub use node::{RunningNode, StartError};
+pub use peers::founding::FoundingId;
 pub use runtime::clock;
 pub use runtime::limits::{Limits, LimitsError, SessionLimits};
 pub use telemetry::comparison::{ComparisonStatus, NotCompared};

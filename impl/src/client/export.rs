@@ -36,8 +36,9 @@ impl Handle {
     /// The export contains all that a [read](Handle::read) at this `level` would see. With
     /// [`ReadLevel::Stale`], a node needs no quorum for it, and also exports a [state that differs](Handle::state_differs).
     ///
-    /// The file gets its name only when it is complete. It may replace an export of an earlier state, but
-    /// neither a newer export nor any other data. The call removes the `.part` files that dead exports to this
+    /// The file gets its name only when it is complete. It may replace an earlier export of this cluster, or one
+    /// from which the cluster was restored. It replaces no other data, and no export of another
+    /// [founding](Handle::founding): move such a file away first. The call removes the `.part` files that dead exports to this
     /// name have left.
     /// A node writes one export at a time. Dropping the future cancels the export.
     ///

@@ -19,11 +19,11 @@ use crate::driver::clients::reads::ReadLevel;
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::ChangeError;
 use crate::machine::level::ClusterLevel;
+use crate::peers::AddressBook;
 use crate::peers::admission::AdmissionEvent;
 use crate::peers::book::Trial;
-use crate::peers::founder_letter::FounderLetter;
+use crate::peers::founding::FoundingId;
 use crate::peers::register::DirectoryId;
-use crate::peers::{AddressBook, Register};
 use crate::transport::forward::Forwarder;
 use crate::transport::forward::questions::{AskError, Question};
 
@@ -121,8 +121,14 @@ impl Handle {
         self.shared.book.as_ref()?.address(id)
     }
 
-    /// The directory of this node, and of each node that it has ever met. These ids are random, so they tell
-    /// apart two clusters with the same name and members. Empty with a transport of your own.
+    /// The id of this node's cluster. `None` until the node has founded or joined one, and until a cluster that is
+    /// older than release 18 has adopted an id. A cluster on a storage of your own has none.
+    #[must_use]
+    pub fn founding(&self) -> Option<FoundingId> {
+        self.shared.register.as_ref()?.founding()
+    }
+
+    /// The directory of this node, and of each node that it has ever met. Empty with a transport of your own.
     #[must_use]
     pub fn directories(&self) -> BTreeMap<NodeId, DirectoryId> {
         self.shared.book.as_ref().map(|book| book.register().directories()).unwrap_or_default()
@@ -137,8 +143,8 @@ pub(super) enum Errand {
     Fitness(Index),
     /// The asking node has lost its snapshot.
     Snapshot(crate::driver::snapshots::Lack),
-    /// The asking node founds a cluster, and waits for the other one.
-    Founder(FounderLetter),
+    /// A founder of release 17 asks this. It gets no useful answer.
+    Founder,
     /// How long the other node's promise not to vote is.
     Promise,
 }
@@ -163,17 +169,10 @@ impl Errand {
     }
 }
 
-/// Starts the tasks that meet the founders, ask for a lost snapshot, do the errands of other nodes, and look for a
+/// Starts the tasks that ask for a lost snapshot, do the errands of other nodes, and look for a
 /// preferred leader.
 pub(crate) fn serve(node: &Arc<SharedParts>, election_timeout: Duration) {
-    if node.founders.is_some() {
-        node.spawn_until_stopped("meeting the founders", Arc::clone(node), move |node| {
-            Box::pin(node.meet_founders(election_timeout))
-        });
-    }
-
-    let register = node.founders.as_ref().or(node.book.as_ref().map(AddressBook::register));
-    if node.reads.lost.is_some() || register.is_some_and(Register::may_lack_state) {
+    if node.reads.lost.is_some() {
         node.spawn_until_stopped("asking for a snapshot", Arc::clone(node), move |node| {
             Box::pin(node.ask_for_snapshot(election_timeout))
         });
@@ -262,15 +261,13 @@ impl SharedParts {
                 let answer = self.supply(question.from, lack).await;
                 return question.answer(answer);
             }
-            Some(Errand::Founder(letter)) => {
-                let answer = self.answer_founder(question.from, letter).await;
-                return question.answer(answer);
-            }
             Some(Errand::Promise) => return question.answer(self.name_promise()),
             _ if !leads => Err(MemberError::NoLeader),
             _ if !self.members.contains(question.from) => Err(not_a_member(question.from)),
             Some(Errand::Change(change)) => self.make(&change).await,
-            None => Err(MemberError::Refused("the leader cannot read the change".to_owned())),
+            Some(Errand::Founder) | None => {
+                Err(MemberError::Refused("the leader cannot read the change".to_owned()))
+            }
         };
 
         // The asking node would take `Stopped` for its own stop.

@@ -6,7 +6,6 @@ pub(crate) mod comparing;
 mod detached;
 mod direct_write;
 pub(crate) mod export;
-mod founders;
 pub(crate) mod handle;
 mod leading;
 mod long_commands;

@@ -1,4 +1,4 @@
-//! Raises the cluster's level once all members know a higher one.
+//! Raises the cluster's level once all members know a higher one. A cluster without a founding id then adopts one.
 //!
 //! The leader asks all members in one round, and remembers nothing from earlier rounds. So a node
 //! that went back to an older program since its last answer keeps the level down.
@@ -15,6 +15,9 @@ use crate::client::shared::SharedParts;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions;
+use crate::peers::Register;
+use crate::peers::founding::{Belonging, FoundingId};
+use crate::runtime::host::{NodeHost, Process};
 
 /// How long all members together may take to answer.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -35,9 +38,10 @@ impl Handle {
     }
 }
 
-/// Starts the task, unless the cluster is at the level that the program wants. The task ends with the node.
+/// Starts the task, unless the cluster has its id and the level that the program wants. The task ends with the node.
 pub(crate) fn start(node: &Arc<SharedParts>) {
-    if !node.level.borrow().covers(node.wanted_level()) {
+    let may_lack_id = node.register.as_ref().is_some_and(|it| it.founding().is_none());
+    if may_lack_id || !node.level.borrow().covers(node.wanted_level()) {
         node.spawn_until_stopped("raising the level", Arc::clone(node), |node| {
             Box::pin(node.keep_raising_level())
         });
@@ -46,7 +50,12 @@ pub(crate) fn start(node: &Arc<SharedParts>) {
 
 impl SharedParts {
     fn wanted_level(&self) -> ClusterLevel {
-        self.known_level.wanted(self.typed.is_some() || self.comparison.is_wanted())
+        self.known_level
+            .wanted(self.typed.is_some() || self.comparison.is_wanted() || self.lacks_id())
+    }
+
+    fn lacks_id(&self) -> bool {
+        self.register.as_ref().map(Register::belonging) == Some(Belonging::Member(None))
     }
 
     async fn keep_raising_level(&self) {
@@ -54,14 +63,17 @@ impl SharedParts {
         let mut pause = FIRST_PAUSE;
         while view.wait_for(|view| view.leader == Some(self.id)).await.is_ok() {
             let level = *self.level.borrow();
-            if level.covers(self.wanted_level()) {
+            if level.covers(self.wanted_level()) && !self.lacks_id() {
                 return;
             }
 
-            if let Ok(Some(common)) = timeout(PATIENCE, self.common_level()).await
+            // After an error, the next round tries again.
+            if level.has_founding_ids() && self.lacks_id() {
+                let id = FoundingId::of_old_cluster(Process.unique());
+                let _ = self.proposer.propose(sessions::founding(id)).await;
+            } else if let Ok(Some(common)) = timeout(PATIENCE, self.common_level()).await
                 && !level.covers(common)
             {
-                // After an error, the next round tries again.
                 let _ = self.proposer.propose(sessions::rise(common)).await;
             }
 

@@ -47,8 +47,8 @@ pub(crate) struct SharedParts {
     pub(crate) preferred: PreferredLeaders,
     pub(crate) members: Arc<Members>,
     pub(crate) book: Option<AddressBook>,
-    /// The register of a founder whose transport has no handshake.
-    pub(crate) founders: Option<Register>,
+    /// `None` with both a storage and a transport of your own.
+    pub(crate) register: Option<Register>,
     /// Held until the driver has a change of the members. So no change undoes another.
     pub(crate) changing: Mutex<()>,
     pub(crate) vitals: VitalsWatch,

@@ -6,6 +6,7 @@
 //! addresses  where the peers are                states/   snapshots, in chunks
 //! settings   what a restart must not forget
 //! history    how far the peers have come        origin    with what the directory began
+//! founding   the id that an old cluster adopted
 //! ```
 //!
 //! **Creation.** The file `identity` gets its name last, after everything else is durable. Until
@@ -27,7 +28,7 @@ use crate::disk::read_only::ReadOnly;
 use crate::disk::volume::is_of_volume;
 use crate::disk::{durable_marker, small_files};
 use crate::peers::files::REGISTER;
-use crate::peers::{DirectoryId, register};
+use crate::peers::{self, DirectoryId};
 
 const LOCK: &str = "lock";
 
@@ -128,7 +129,7 @@ impl Directory {
         node: NodeId,
     ) -> Result<Option<Directory>, OpenError> {
         let register = small_files::text_of(&read_only(path), REGISTER)?;
-        let Some(incarnation) = register.and_then(|text| register::owner_of(node, &text)) else {
+        let Some(incarnation) = register.and_then(|text| peers::owner_of(&text)) else {
             return Ok(None);
         };
         Directory::shared(path, DirectoryIdentity { cluster, node, incarnation }).map(Some)

@@ -1,4 +1,4 @@
-//! Creates the directory of a node whose state machine may hold data.
+//! Creates the directory of a new node, with its first state.
 //!
 //! A founder's log begins with a snapshot of that state, as if all founders had applied and compacted the same
 //! entries. So the protocol needs no rule for it, and a member that joins later gets the snapshot.
@@ -8,14 +8,14 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_spec::{Durable, EntryId, HardState, Log, Snapshot, Term};
+use quorate_spec::{Configuration, Durable, EntryId, HardState, Log, NodeId, Snapshot, Term};
 
 use crate::disk::device::{DiskFolder, Folder};
 use crate::disk::directory::{Directory, UNFINISHED};
 use crate::disk::format::Format;
 use crate::disk::identity::{DRAFT, IDENTITY};
 use crate::disk::log_writer::Job;
-use crate::disk::origin::{ORIGIN, Origin, name_of};
+use crate::disk::origin::{ORIGIN, Origin};
 use crate::disk::snapshot_files::SnapshotFiles;
 use crate::disk::volume::is_of_volume;
 use crate::disk::{
@@ -23,7 +23,7 @@ use crate::disk::{
 };
 use crate::peers::Register;
 use crate::peers::files::REGISTER;
-use crate::peers::first_state::StateExtent;
+use crate::peers::founding::FoundingPlan;
 use crate::storage::record::MachineState;
 use crate::storage::space::Space;
 use crate::storage::state::Cutter;
@@ -34,8 +34,6 @@ pub(crate) struct Beginning {
     pub(crate) origin: Origin,
     /// `None` if the log begins with entry 1.
     pub(crate) snapshot: Option<FirstSnapshot>,
-    /// Whether founders with other snapshots may have the same data.
-    pub(crate) may_vary: bool,
 }
 
 /// Describes the state with which a cluster begins.
@@ -45,15 +43,15 @@ pub(crate) struct FirstSnapshot {
     pub(crate) last: EntryId,
     /// The node's first term. Founders need not agree on it.
     pub(crate) term: Term,
-    /// A hash of the state and of `last`, which the founders compare.
+    /// A hash of the state, which the founders compare.
     pub(crate) digest: u64,
-    /// The length of what the machine has written.
-    pub(crate) bytes: u64,
+    /// The founder that has the same state at a later entry. Until that snapshot comes, this node is a learner.
+    pub(crate) follows: Option<NodeId>,
 }
 
 impl Beginning {
     pub(crate) fn without_state(origin: Origin) -> Beginning {
-        Beginning { origin, snapshot: None, may_vary: false }
+        Beginning { origin, snapshot: None }
     }
 }
 
@@ -62,6 +60,7 @@ impl Beginning {
 pub(crate) fn create<E: From<OpenError>>(
     path: &Path,
     options: DiskOptions,
+    needs_init: bool,
     write: impl FnOnce(DirectoryIdentity, &mut dyn Write) -> Result<Beginning, E>,
 ) -> Result<(), E> {
     let DiskOptions { cluster, node, configuration, .. } = options;
@@ -78,26 +77,25 @@ pub(crate) fn create<E: From<OpenError>>(
     let space = Arc::new(Space::new(Folder::SEGMENT, states.usage()));
     let snapshots = SnapshotFiles::open(states, own.incarnation, EntryId::default(), space)?;
     let mut cutter = Cutter::new(&snapshots.chunks);
-    let Beginning { mut origin, snapshot, may_vary } = write(own, &mut cutter)?;
+    let Beginning { origin, snapshot } = write(own, &mut cutter)?;
 
-    let extent = snapshot.map(|it| StateExtent { last: it.last, bytes: it.bytes });
-    let register = Register::fresh_with_state(
-        node,
-        own.incarnation,
-        configuration.members().collect(),
-        snapshot.map(|it| it.digest),
-        may_vary.then(|| extent.unwrap_or_default()),
-    );
+    let founders = configuration.members().collect();
+    let plan = FoundingPlan { founders, state: snapshot.map(|it| it.digest), needs_init };
+    let register = Register::fresh(node, own.incarnation, plan);
 
     let mut durable = Durable::genesis(configuration.clone());
-    if let Some(FirstSnapshot { last, term, .. }) = snapshot {
+    if let Some(FirstSnapshot { last, term, follows, .. }) = snapshot {
         let unwritten = || OpenError::io("write the first state to", path);
         let bytes = cutter.finish().map_err(unwritten())?;
-        if let Origin::Own { snapshot, .. } = &mut origin {
-            *snapshot = name_of(&bytes);
-        }
         keep(&snapshots, MachineState { last, bytes }).map_err(unwritten())?;
 
+        let configuration = match follows {
+            Some(first) => Configuration {
+                learners: configuration.members().filter(|id| *id != first).collect(),
+                ..Configuration::of([first])
+            },
+            None => configuration,
+        };
         durable = Durable {
             hard_state: HardState { current_term: term, voted_for: None },
             log: Log::from_snapshot(Snapshot::new(last, configuration)),

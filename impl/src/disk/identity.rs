@@ -11,6 +11,7 @@ use crate::disk::format::Format;
 use crate::disk::{log_storage, small_files};
 use crate::peers::Register;
 use crate::peers::files::{REGISTER, sealed};
+use crate::peers::founding::FoundingPlan;
 
 /// The format of the directories that this version reads and writes: `docs/internals/log-format.md`.
 pub(super) const FORMAT: u64 = 6;
@@ -55,8 +56,8 @@ impl DirectoryIdentity {
         log: &D,
         configuration: Configuration,
     ) -> Result<(), OpenError> {
-        let founders = configuration.members().collect();
-        let register = Register::fresh(self.node, self.incarnation, founders);
+        let plan = FoundingPlan::of(configuration.members());
+        let register = Register::fresh(self.node, self.incarnation, plan);
 
         log_storage::create(log, Format { seed: self.incarnation }, configuration)?;
         small_files::replace(root, REGISTER, &register)?;

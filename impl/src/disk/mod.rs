@@ -182,6 +182,7 @@ impl DiskStorage {
         let held = OpenDirectory { _register: OnDisk(register.clone()), _directory: directory };
         let (log, (log_writer, state_writer)) = opened.start(Arc::new(held));
         report_opened(&log.recovered, is_new);
+        register.follow_log(&log.recovered.log);
 
         spawn("quorate-log", move || log_writer.run())
             .and_then(|()| spawn("quorate-states", move || state_writer.run()))

@@ -1,7 +1,6 @@
 //! The file `origin`, which says with what a directory began.
 //!
-//! The file is written once. A directory of an earlier release has none, and neither has one whose machine
-//! needs no first state. A damaged file counts as missing.
+//! The file is written once. A directory of an earlier release may have none. A damaged file counts as missing.
 
 use std::path::Path;
 
@@ -15,13 +14,13 @@ pub(crate) const ORIGIN: &str = "origin";
 /// With what a directory began.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Origin {
-    /// `Builder::create_directory` has made it, and had no state to store.
-    Blank,
+    /// The program has named no first state.
+    Plain,
     /// The machine's snapshot had no bytes.
     Empty,
     /// The node joins with a machine that may hold data, so it must begin with a peer's snapshot.
     Joined { saves_data: bool },
-    /// The founder's own state, which another founder's state may replace. `snapshot` is [`name_of`] its bytes.
+    /// Release 17 noted the founder's own state, which another one could replace. `snapshot` is [`name_of`] its bytes.
     Own { digest: u64, snapshot: u64 },
     /// `Builder::found_from_machine`.
     Machine,
@@ -36,7 +35,7 @@ impl Origin {
 
     pub(crate) fn print(self) -> String {
         let line = match self {
-            Origin::Blank => "blank".to_owned(),
+            Origin::Plain => "blank".to_owned(),
             Origin::Empty => "empty".to_owned(),
             Origin::Joined { saves_data } => format!("joined {}", u8::from(saves_data)),
             Origin::Own { digest, snapshot } => format!("own {digest:x} {snapshot:x}"),
@@ -51,7 +50,7 @@ impl Origin {
         let kind = words.next()?;
         let mut number = || u64::from_str_radix(words.next()?, 16).ok();
         let origin = match kind {
-            "blank" => Origin::Blank,
+            "blank" => Origin::Plain,
             "empty" => Origin::Empty,
             "joined" => Origin::Joined { saves_data: number()? == 1 },
             "own" => Origin::Own { digest: number()?, snapshot: number()? },
@@ -83,7 +82,7 @@ mod tests {
     #[test]
     fn the_text_of_an_origin_never_changes_and_a_damaged_one_is_not_read() {
         for (origin, line) in [
-            (Origin::Blank, "blank"),
+            (Origin::Plain, "blank"),
             (Origin::Empty, "empty"),
             (Origin::Joined { saves_data: false }, "joined 0"),
             (Origin::Joined { saves_data: true }, "joined 1"),

@@ -11,7 +11,7 @@ use super::device::Folder;
 use super::directory::Directory;
 use super::small_files::open_register;
 use super::{DirectoryId, DirectoryIdentity, OpenError, Register, forget, identity};
-use crate::peers::founding::DirectoryMatch;
+use crate::peers::founding::{DirectoryMatch, FoundingEvent, FoundingPlan};
 use crate::peers::register::{NotNoted, OnDisk};
 
 const OWN: DirectoryIdentity =
@@ -29,7 +29,7 @@ fn open(file: &Path, own: &DirectoryIdentity) -> Result<Register, OpenError> {
 
 fn fresh(folder: &Path) -> Result<(PathBuf, Register), Box<dyn std::error::Error>> {
     let path = folder.join("register");
-    fs::write(&path, Register::fresh(OWN.node, OWN.incarnation, BTreeSet::new()))?;
+    fs::write(&path, Register::fresh(OWN.node, OWN.incarnation, FoundingPlan::default()))?;
     let register = open(&path, &OWN)?;
     Ok((path, register))
 }
@@ -72,21 +72,29 @@ fn a_founder_needs_all_confirmations_again_after_a_restart()
 -> Result<(), Box<dyn std::error::Error>> {
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("register");
-    fs::write(&path, Register::fresh(OWN.node, OWN.incarnation, [ONE, TWO, OWN.node].into()))?;
+    fs::write(
+        &path,
+        Register::fresh(OWN.node, OWN.incarnation, FoundingPlan::of([ONE, TWO, OWN.node])),
+    )?;
     let register = open(&path, &OWN)?;
     assert_eq!(register.missing_founders(), [ONE, TWO].into());
-    assert!(!register.confirmed_by(ONE, register.founders())?);
+    register.meet(ONE, directory(5))?;
+    assert_eq!(register.missing_founders(), [TWO].into());
+    register.meet(TWO, directory(6))?;
+    let proposal = register.belonging();
+    assert!(!register.step(FoundingEvent::Shown(ONE, proposal))?);
     assert_eq!(register.missing_founders(), [TWO].into());
 
     let register = open(&path, &OWN)?;
     assert_eq!(register.missing_founders(), [ONE, TWO].into(), "the founders must confirm again");
-    assert!(!register.confirmed_by(TWO, register.founders())?);
+    assert!(!register.step(FoundingEvent::Shown(TWO, proposal))?);
     assert!(
-        !register.confirmed_by(TWO, register.founders())?,
+        !register.step(FoundingEvent::Shown(TWO, proposal))?,
         "the same confirmation does not count twice"
     );
-    assert!(register.confirmed_by(ONE, register.founders())?);
+    assert!(register.step(FoundingEvent::Shown(ONE, proposal))?);
     assert_eq!(open(&path, &OWN)?.missing_founders(), BTreeSet::new());
+    assert_eq!(open(&path, &OWN)?.founding(), proposal.id());
     assert_eq!(open(&path, &OWN)?.founders(), register.founders());
     Ok(())
 }
@@ -162,7 +170,7 @@ fn an_operator_can_remove_an_id_while_the_node_is_stopped() -> Result<(), Box<dy
     assert_eq!(fs::read_dir(folder.path())?.count(), 0, "the folder stays empty");
     let running = Directory::open(folder.path(), 7, TWO, None)?;
     let (path, own) = (folder.path().join("register"), running.identity);
-    fs::write(&path, Register::fresh(own.node, own.incarnation, BTreeSet::new()))?;
+    fs::write(&path, Register::fresh(own.node, own.incarnation, FoundingPlan::default()))?;
     identity::finish(&running.root())?;
     let register = open(&path, &own)?;
     register.meet(ONE, directory(5))?;

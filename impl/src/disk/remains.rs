@@ -24,9 +24,10 @@ use crate::disk::read_only::{ReadOnly, ReadOnlyFile};
 use crate::disk::segments::{self, Window};
 use crate::disk::snapshot_files::{self, SnapshotFiles, is_loss};
 use crate::disk::{log_storage, small_files};
-use crate::peers::files::{HISTORY, REGISTER};
-use crate::peers::register::{DirectoryId, directories_in, says_borrowed};
+use crate::peers::files::{FOUNDING, HISTORY, REGISTER};
+use crate::peers::founding::PeerRecords;
 use crate::peers::says_old_copy;
+use crate::peers::{DirectoryId, parse_records};
 use crate::storage::record::Record;
 use crate::storage::space::Space;
 use crate::storage::state::StateBytes;
@@ -42,9 +43,7 @@ pub(crate) struct Remains {
     /// The first damage that was found.
     pub(crate) damage: Option<OpenError>,
     pub(crate) is_old_copy: bool,
-    pub(crate) directories: BTreeMap<NodeId, DirectoryId>,
-    /// Whether the node is a founder whose store never got the first state of the cluster.
-    pub(crate) is_borrowed: bool,
+    pub(crate) records: PeerRecords,
     reader: SegmentReader<ReadOnly>,
 }
 
@@ -85,9 +84,11 @@ impl Remains {
         let root = ReadOnly(directory.root());
         let history = small_files::text_of(&root, HISTORY).ok().flatten();
         let is_old_copy = history.is_some_and(|text| says_old_copy(&text));
-        let register = small_files::text_of(&root, REGISTER).ok().flatten();
-        let directories = directories_in(node, owner.incarnation, register.as_deref());
-        let is_borrowed = register.is_some_and(|text| says_borrowed(&text));
+        let [register, adopted] =
+            [REGISTER, FOUNDING].map(|name| small_files::text_of(&root, name).ok().flatten());
+        let records = register
+            .and_then(|text| parse_records(node, owner.incarnation, &text, adopted.as_deref()))
+            .unwrap_or_else(|| PeerRecords::lost(node, DirectoryId::new(owner.incarnation)));
 
         let reader = SegmentReader {
             places,
@@ -96,7 +97,7 @@ impl Remains {
             _directory: Arc::new(directory),
             _busy: mpsc::channel(1).0,
         };
-        Ok(Remains { owner, log, snapshot, damage, is_old_copy, directories, is_borrowed, reader })
+        Ok(Remains { owner, log, snapshot, damage, is_old_copy, records, reader })
     }
 
     pub(crate) async fn fetch(&self, stretch: Stretch) -> Result<Vec<Record>, StorageError> {

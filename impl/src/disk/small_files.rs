@@ -13,7 +13,7 @@ use crate::disk::directory::Directory;
 use crate::disk::error::OpenError;
 use crate::disk::identity::{self, DirectoryIdentity, IDENTITY};
 use crate::peers::Register;
-use crate::peers::files::{ADDRESSES, EVIDENCE, HISTORY, REGISTER, SETTINGS, SavedTexts};
+use crate::peers::files::{ADDRESSES, EVIDENCE, FOUNDING, HISTORY, REGISTER, SETTINGS, SavedTexts};
 use crate::runtime::lock::lock;
 
 /// The text in a file, or `None` if the file does not exist.
@@ -81,6 +81,7 @@ impl<D: DiskFolder> TextFiles<D> {
         let missing = || OpenError::damaged(&root.path(REGISTER), "it is missing");
         let texts = SavedTexts {
             register: self.read(REGISTER)?.ok_or_else(missing)?,
+            founding: self.read(FOUNDING)?,
             addresses: self.read(ADDRESSES)?,
             history: self.read(HISTORY)?,
             evidence: self.read(EVIDENCE)?,

@@ -1,7 +1,6 @@
 //! Gets a state from a peer if this node cannot use its own, and supplies peers that lack theirs.
 //!
-//! A node lacks its state if its snapshot is damaged, if the founders have chosen another first state, or if it
-//! joins with a machine that may hold data.
+//! A node lacks its state if its snapshot is damaged, or if it joins with a machine that may hold data.
 
 use quorate_spec::{EntryId, Index, NodeId};
 use tracing::info;
@@ -9,7 +8,6 @@ use tracing::info;
 use super::Driver;
 use super::errors::StopReason;
 use super::snapshots::{Lack, SnapshotEvent};
-use crate::peers::Register;
 use crate::runtime::host::NodeHost;
 use crate::telemetry::metrics::Metrics;
 use crate::transport::Packet;
@@ -18,10 +16,6 @@ use crate::transport::Packet;
 pub(crate) struct LostState {
     /// The last entry of the node's snapshot, if the node has started without it.
     snapshot: Option<EntryId>,
-    /// The register of a founder that may still borrow its first state, or that waits for the others' letters.
-    choosing: Option<Register>,
-    /// The register of a founder whose transport has no handshake.
-    pub(crate) founders: Option<Register>,
     /// The node joins with a machine that may hold data, and has neither a snapshot nor an entry yet.
     refuses_entry_1: bool,
     /// See [`Lack`].
@@ -32,13 +26,12 @@ impl LostState {
     /// The arguments are the fields of the same names.
     pub(crate) fn new(
         snapshot: Option<EntryId>,
-        founders: Option<Register>,
         refuses_entry_1: bool,
         metrics: &Metrics,
     ) -> LostState {
         metrics.stored.snapshot_lost.set(snapshot.is_some().into());
         metrics.stored.damages.inc_by(snapshot.is_some_and(|last| last != EntryId::ZERO).into());
-        LostState { snapshot, choosing: None, founders, refuses_entry_1, life: 0 }
+        LostState { snapshot, refuses_entry_1, life: 0 }
     }
 
     /// Until the machine has applied this entry, its state is not the cluster's.
@@ -46,24 +39,12 @@ impl LostState {
         let lost = self.snapshot.or(self.refuses_entry_1.then_some(EntryId::ZERO));
         lost.map(|last| last.index.max(Index(1)))
     }
-
-    /// Whether the founders have yet to choose their first state.
-    pub(super) fn founders_choose(&self) -> bool {
-        self.choosing.is_some()
-    }
 }
 
 impl<H: NodeHost> Driver<H> {
-    /// Begins to wait for a peer's snapshot or for the founders' choice, if the starting node needs either.
+    /// Begins to wait for a peer's snapshot, if the starting node needs one.
     pub(super) fn look_for_lost_state(&mut self) -> Result<(), StopReason> {
-        let register = self.members.agreement.book.as_ref().map(|book| book.register());
-        let choosing = register.filter(|it| it.may_lack_state());
-        self.lost_state.choosing = self.lost_state.founders.as_ref().or(choosing).cloned();
-
-        if self.lost_state.snapshot.is_some() {
-            self.begin_loss()?;
-        }
-        self.follow_founders()
+        if self.lost_state.snapshot.is_some() { self.begin_loss() } else { Ok(()) }
     }
 
     fn begin_loss(&mut self) -> Result<(), StopReason> {
@@ -71,14 +52,6 @@ impl<H: NodeHost> Driver<H> {
         self.lost_state.life = self.host.unique();
         self.observer.metrics.stored.snapshot_lost.set(1);
         self.tell_snapshots(SnapshotEvent::Lost)
-    }
-
-    /// Once the founders have chosen their first state, a founder that has borrowed it lacks its snapshot. No
-    /// packet or letter arrives before that choice.
-    pub(super) fn follow_founders(&mut self) -> Result<(), StopReason> {
-        let chosen =
-            self.lost_state.choosing.take_if(|register| register.missing_founders().is_empty());
-        if chosen.is_some_and(|it| it.choice().is_borrowed) { self.begin_loss() } else { Ok(()) }
     }
 
     /// The leader's entries must not be applied on top of the data of a node that joins. So that node lacks its
@@ -94,14 +67,10 @@ impl<H: NodeHost> Driver<H> {
         if has_entry_1 && !has_snapshot { self.begin_loss() } else { Ok(()) }
     }
 
-    pub(super) fn may_lack_state(&self) -> bool {
-        self.snapshots.is_lost() || self.lost_state.founders_choose()
-    }
-
     /// What to ask for, and the members to ask, the leader first. `None` once the machine has a state. There is
-    /// nobody to ask while the founders choose, or before the node has heard a leader.
+    /// nobody to ask before the node has heard a leader.
     pub(super) fn lack(&self) -> Option<(Lack, Vec<NodeId>)> {
-        if self.lost_state.founders_choose() || self.lost_state.refuses_entry_1 {
+        if self.lost_state.refuses_entry_1 {
             return Some((Lack::default(), Vec::new()));
         }
 

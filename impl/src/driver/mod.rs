@@ -249,8 +249,6 @@ impl<H: NodeHost> Driver<H> {
     }
 
     fn handle(&mut self, event: DriverEvent) -> Result<(), StopReason> {
-        self.follow_founders()?;
-
         match event {
             DriverEvent::Control(asked) => self.asked(asked),
             DriverEvent::Written(progress) => self.written(progress),
@@ -299,12 +297,12 @@ impl<H: NodeHost> Driver<H> {
         self.step(Input::Tick, ContentSource::Protocol)
     }
 
-    /// When the next timer is due. A node without its snapshot takes no ticks.
+    /// When the next timer is due. A node without its snapshot or its cluster takes no ticks.
     fn next_deadline(&self, now: Instant) -> Instant {
         let of_protocol = self.protocol.next_deadline(&self.node);
         let soon = now.after(self.protocol.params.heartbeat_interval);
 
-        if self.may_lack_state() {
+        if self.snapshots.is_lost() || self.members.waits_alone() {
             soon
         } else if self.snapshots.is_busy() || self.upkeep.doubts_room() {
             of_protocol.min(soon)

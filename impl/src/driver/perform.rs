@@ -54,8 +54,7 @@ impl<H: NodeHost> Driver<H> {
     fn admit(&self, input: Input) -> Option<Input> {
         let input = self.snapshots.admit(input)?;
 
-        // While the founders choose their first state, no request for a vote could leave.
-        let is_early_tick = self.lost_state.founders_choose() && input == Input::Tick;
+        let is_early_tick = input == Input::Tick && self.members.waits_alone();
         if is_early_tick { None } else { Some(input) }
     }
 

@@ -13,8 +13,6 @@ use crate::transport::Packet;
 
 impl<H: NodeHost> Driver<H> {
     pub(super) fn receive(&mut self, packet: Packet) -> Result<(), StopReason> {
-        self.follow_founders()?;
-
         match self.judge(&packet) {
             Ruling::Accept => {}
             Ruling::HandOver => return self.hand_over("a readmitted member needs a new term"),
@@ -51,7 +49,7 @@ impl<H: NodeHost> Driver<H> {
     fn judge(&mut self, packet: &Packet) -> Ruling {
         let envelope = &packet.envelope;
         let is_refused = self.members.agreement.refuses(self.node.id(), envelope.from);
-        if !packet.is_complete() || is_refused || self.lost_state.founders_choose() {
+        if !packet.is_complete() || is_refused {
             return Ruling::Ignore;
         }
         self.members.admits(&self.node, &self.protocol.params, envelope, || self.clock.now())

@@ -41,9 +41,8 @@ use crate::storage::state::{STUB, StateBytes};
 /// * **[`StateMachine::restore`] replaces all data, and leaves the checkpoint alone.** It may sync as it
 ///   goes, because the node repeats an interrupted restore.
 ///
-/// If a founder's store has data and no checkpoint, the new cluster begins with that data. If the founders'
-/// snapshots differ, it begins with the majority's snapshot: see `docs/embed/backups.md`. Each other founder first
-/// saves its own data as `replaced.export` in its directory, and logs a warning.
+/// If a founder's store has data and no checkpoint, the new cluster begins with that data. All founders need the same
+/// data: see `docs/embed/backups.md`.
 pub trait DurableState {
     /// The checkpoint of the last commit, or `None` if there was none. The node calls this only at its
     /// start.
@@ -66,8 +65,7 @@ pub trait DurableState {
         false
     }
 
-    /// Whether the same data always gives the same snapshot bytes, on every node. Founders with different
-    /// snapshots then refuse each other, so you notice a wrong store before the cluster begins.
+    /// Whether the same data always gives the same snapshot bytes, on every node.
     fn has_canonical_snapshots(&self) -> bool {
         false
     }
@@ -80,11 +78,6 @@ impl<M: StateMachine> Sessions<M> {
 
     pub(crate) fn wants_commit(&mut self) -> bool {
         self.machine.durable_state().is_some_and(|store| store.wants_commit())
-    }
-
-    /// Whether the machine is durable, and its snapshots may differ although the data is the same.
-    pub(crate) fn has_varying_snapshots(&mut self) -> bool {
-        self.machine.durable_state().is_some_and(|store| !store.has_canonical_snapshots())
     }
 
     /// Commits the state after `last`, if the machine is durable.
@@ -220,12 +213,14 @@ impl<M: StateMachine> Sessions<M> {
         let is_from_snapshot = restorable == Some(checkpoint.last)
             && found.directory.cluster == own.directory.cluster
             && found.stage == StoreStage::Running;
-        match own.admit(found) {
-            Ok(()) => Ok(Some(checkpoint)),
+        let checkpoint = match own.admit(found) {
+            Ok(()) => Some(checkpoint),
             // This counts as no checkpoint, so the snapshot is restored again.
-            Err(_) if is_from_snapshot => Ok(None),
-            Err(refusal) => Err(ResumeError::WrongStore(refusal)),
-        }
+            Err(_) if is_from_snapshot => None,
+            Err(refusal) => return Err(ResumeError::WrongStore(refusal)),
+        };
+        self.register_founding().map_err(ResumeError::WrongStore)?;
+        Ok(checkpoint)
     }
 }
 

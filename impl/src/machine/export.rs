@@ -1,8 +1,9 @@
 //! Writes a machine's state to a file from which a new cluster can be founded, and reads that file.
 //!
 //! ```text
-//! QEXPORT1  term  index  level  what the machine's snapshot wrote  BLAKE3 of all this
+//! QEXPORT2  term  index  level  founding id  what the machine's snapshot wrote  BLAKE3 of all this
 //! ```
+//! A cluster without a founding id writes `QEXPORT1`, which lacks that number.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -18,27 +19,37 @@ use tracing::info;
 use crate::disk::partial_file::PartialFile;
 use crate::machine::StateMachine;
 use crate::machine::apply::MachineWork;
+use crate::machine::descent::Descent;
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions::table::number;
 use crate::machine::thread::MachineThread;
+use crate::peers::founding::FoundingId;
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
 use crate::runtime::host::NodeHost;
 
 /// Begins an export. Its last byte is the version.
-const FORMAT: [u8; 8] = *b"QEXPORT1";
-const HEAD: usize = 32;
+const FORMAT: [u8; 8] = *b"QEXPORT2";
+const WITHOUT_ID: [u8; 8] = *b"QEXPORT1";
 
 /// Where a state stands in the log that made it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ExportHead {
     pub(super) last: EntryId,
     pub(super) level: ClusterLevel,
+    /// The file has only the id.
+    pub(super) descent: Descent,
 }
 
 impl ExportHead {
     fn to_bytes(self) -> Vec<u8> {
         let numbers = [self.last.term.0, self.last.index.0, self.level.to_number()];
-        [&FORMAT, numbers.map(u64::to_le_bytes).as_flattened()].concat()
+        let numbers = numbers.map(u64::to_le_bytes);
+        match self.descent.id {
+            Some(FoundingId(id)) => {
+                [&FORMAT, numbers.as_flattened(), &id.get().to_le_bytes()].concat()
+            }
+            None => [&WITHOUT_ID, numbers.as_flattened()].concat(),
+        }
     }
 }
 
@@ -61,6 +72,7 @@ impl<W: Write> HashedState<W> {
         mut self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<(Hash, u64)> {
+        let head = self.hasher.count();
         let mut buffered = BufWriter::with_capacity(BYTES_PER_PAUSE, &mut self);
         write(&mut buffered).and_then(|()| buffered.flush())?;
         drop(buffered);
@@ -69,7 +81,7 @@ impl<W: Write> HashedState<W> {
         if self.has_failed {
             return Err(io::Error::other("an earlier part could not be written"));
         }
-        Ok((self.hasher.finalize(), self.hasher.count() - HEAD as u64))
+        Ok((self.hasher.finalize(), self.hasher.count() - head))
     }
 }
 
@@ -98,15 +110,19 @@ impl ExportReader {
     pub(crate) fn open(path: &Path) -> io::Result<ExportReader> {
         let mut file = BufReader::new(File::open(path)?);
         let length = file.get_ref().metadata()?.len();
-        if length < HEAD as u64 || number(&mut file)?.to_le_bytes() != FORMAT {
+        let format = if length < 8 { [0; 8] } else { number(&mut file)?.to_le_bytes() };
+        if ![FORMAT, WITHOUT_ID].contains(&format) {
             return Err(invalid("it is no file of `Handle::export`, or a newer version wrote it"));
         }
+        let numbers = if format == FORMAT { 5 } else { 4 };
+        let length = length.checked_sub(8 * numbers + OUT_LEN as u64).ok_or_else(damaged)?;
 
         let term = Term(number(&mut file)?);
         let index = Index(number(&mut file)?);
         let level = ClusterLevel::from_number(number(&mut file)?);
-        let head = ExportHead { last: EntryId { term, index }, level };
-        let length = length.checked_sub((HEAD + OUT_LEN) as u64).ok_or_else(damaged)?;
+        let id = if format == FORMAT { FoundingId::from_number(number(&mut file)?) } else { None };
+        let descent = Descent { id, ..Descent::default() };
+        let head = ExportHead { last: EntryId { term, index }, level, descent };
         Ok(ExportReader { head, file, length })
     }
 
@@ -188,7 +204,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             self.commit(last)?;
         }
 
-        let head = ExportHead { last, level: *self.machine.level().borrow() };
+        let head = self.machine.export_head(last);
         let write = self.machine.machine.snapshot();
         let node = self.snapshots.taken.clone();
         let alive = self.snapshots.alive.clone();
@@ -218,45 +234,50 @@ pub(super) fn save(
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     is_wanted: impl Fn() -> bool,
 ) -> io::Result<()> {
-    refuse_loss(path, head.last)?;
+    refuse_loss(path, head)?;
 
     let mut draft = PartialFile::create(path, is_wanted)?;
     draft.write_all(&head.to_bytes())?;
     let (hash, _) = HashedState::new(head, &mut draft).take(write)?;
     draft.write_all(hash.as_bytes())?;
     // Another node may have exported to the same name meanwhile.
-    draft.finish(|| refuse_loss(path, head.last))
+    draft.finish(|| refuse_loss(path, head))
 }
 
-/// Fails unless the state after `last` may replace what is at this path.
-fn refuse_loss(path: &Path, last: EntryId) -> io::Result<()> {
+/// Fails unless the state with this head may replace what is at this path.
+fn refuse_loss(path: &Path, head: ExportHead) -> io::Result<()> {
     refuse_other_file(path)?;
 
-    let newer = match newer_export(path, last) {
+    match reason_to_keep(path, head) {
+        Ok(Some(why)) => Err(io::Error::new(io::ErrorKind::AlreadyExists, why)),
         // A damaged export restores nothing.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        newer => newer?,
-    };
-    let Some(newer) = newer else { return Ok(()) };
-
-    let why = format!(
-        "it has the state after entry {} of term {}, and this node has only entry {} of term {}. \
-         The node lags, or the file is from another cluster. Keep the file, and export at another \
-         node or to another name",
-        newer.index, newer.term, last.index, last.term
-    );
-    Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other.map(drop),
+    }
 }
 
-/// The last entry of the export at this path, unless `last` can follow that entry.
-fn newer_export(path: &Path, last: EntryId) -> io::Result<Option<EntryId>> {
+/// `None` if the state with this head continues the export at this path.
+fn reason_to_keep(path: &Path, own: ExportHead) -> io::Result<Option<String>> {
     let export = ExportReader::open(path)?;
-    let found = export.head.last;
-    if found.index <= last.index && found.term <= last.term {
-        return Ok(None);
-    }
-    export.copy(&mut io::sink()).map(|_| Some(found))
+    let ExportHead { last: found, descent, .. } = export.head;
+
+    let why = match own.descent.continues(descent.id, own.last) {
+        Some(last) if found.index <= last.index && found.term <= last.term => return Ok(None),
+        Some(last) => format!(
+            "it has the state after entry {} of term {}, and this node has that log only up to entry {} \
+             of term {}. The node lags, or its cluster was restored from an older export. Keep the file, \
+             and export at another node or to another name",
+            found.index, found.term, last.index, last.term
+        ),
+        None => format!(
+            "it comes from {}, and this node belongs to {}. The file may be the only copy of its data. \
+             Export to another name, or move the file away if you do not need it",
+            FoundingId::describe(descent.id),
+            FoundingId::describe(own.descent.id)
+        ),
+    };
+    export.copy(&mut io::sink()).map(|_| Some(why))
 }
 
 /// A wrong path must not replace the store or a file of the node.
@@ -278,5 +299,5 @@ fn refuse_other_file(path: &Path) -> io::Result<()> {
 fn is_empty_or_export(path: &Path) -> io::Result<bool> {
     let mut first = Vec::new();
     File::open(path)?.take(FORMAT.len() as u64).read_to_end(&mut first)?;
-    Ok(first.is_empty() || first == FORMAT)
+    Ok(first.is_empty() || first == FORMAT || first == WITHOUT_ID)
 }

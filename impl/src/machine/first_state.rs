@@ -1,4 +1,7 @@
 //! Turns an export, or the data that a machine already has, into the first snapshot of a new cluster.
+//!
+//! A cluster begins with the state that all its founders hold. They compare their machines' digests, or else the bytes
+//! of their snapshots. If any differ, the cluster does not begin.
 
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use blake3::Hash;
-use quorate_spec::{EntryId, Index, Term};
+use quorate_spec::{EntryId, Index, NodeId, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::disk::DirectoryIdentity;
@@ -14,6 +17,7 @@ use crate::disk::first_snapshot::{Beginning, FirstSnapshot};
 use crate::disk::origin::{Origin, hash_of};
 use crate::machine::StateMachine;
 use crate::machine::checkpoint::{StoreCheckpoint, StoreOwner, StoreStage};
+use crate::machine::descent::Descent;
 use crate::machine::export::{ExportHead, ExportReader, HashedState, digest_of};
 use crate::machine::sessions::Sessions;
 use crate::storage::state::STUB;
@@ -33,6 +37,8 @@ pub(crate) struct FirstStateWish {
     pub(crate) source: FirstState,
     /// The old cluster had at least this entry.
     pub(crate) after: EntryId,
+    /// The founder with the lowest id, unless that is this node.
+    pub(crate) first_founder: Option<NodeId>,
     /// False if the program has turned snapshots off. Its machine need not be able to write one.
     pub(crate) has_snapshots: bool,
 }
@@ -52,23 +58,37 @@ pub(super) const FIRST: EntryId = EntryId { term: Term(1), index: Index(1) };
 pub(crate) const SKIPPED_INDICES: u64 = 1_000_000_000_000;
 const SKIPPED_TERMS: u64 = 1_000_000;
 
-/// The entry after which a restored cluster begins. `one` and `two` are entries of the old cluster.
-fn far_after(one: EntryId, two: EntryId) -> io::Result<EntryId> {
-    let skip = |last: u64, gap: u64| {
-        let next = last.checked_add(gap).filter(|next| *next <= u64::MAX / 2);
-        next.ok_or_else(|| io::Error::other("the old cluster's last entry is impossibly high"))
-    };
-    let term = Term(skip(one.term.max(two.term).0, SKIPPED_TERMS)?);
-    let index = Index(skip(one.index.max(two.index).0, SKIPPED_INDICES)?);
-    Ok(EntryId { term, index })
+/// The clock's microseconds since 1970.
+fn now() -> u64 {
+    UNIX_EPOCH.elapsed().ok().and_then(|it| u64::try_from(it.as_micros()).ok()).unwrap_or(0)
 }
 
-/// A restored cluster takes its term from the clock, in microseconds. So it also passes the terms of an earlier
-/// restore of the same export, which no file shows.
-fn described(last: EntryId, digest: u64, bytes: u64) -> FirstSnapshot {
-    let now = UNIX_EPOCH.elapsed().ok().and_then(|it| u64::try_from(it.as_micros()).ok());
-    let floor = if last.index.0 >= SKIPPED_INDICES { now.unwrap_or(0) } else { 0 };
-    FirstSnapshot { last, term: last.term.max(Term(floor)), digest, bytes }
+impl FirstStateWish {
+    /// The entry after which a restored cluster begins. `old` is the old cluster's last entry.
+    ///
+    /// No file shows an earlier restore of the same state, so the index also skips the time on the clock. Only the first
+    /// founder reads its clock. The others begin like members that lag, and get its snapshot.
+    fn far_after(&self, old: EntryId) -> io::Result<EntryId> {
+        let skip = |last: u64, gap: u64| {
+            let next = last.checked_add(gap).filter(|next| *next <= u64::MAX / 2);
+            next.ok_or_else(|| io::Error::other("the old cluster's last entry is impossibly high"))
+        };
+        let time = if self.first_founder.is_none() { now() } else { 0 };
+        let term = Term(skip(old.term.max(self.after.term).0, SKIPPED_TERMS)?);
+        let index = Index(skip(old.index.max(self.after.index).0, SKIPPED_INDICES + time)?);
+        Ok(EntryId { term, index })
+    }
+
+    /// `state` is a hash of the state after `last`. Each founder of a restored cluster takes its term from its clock.
+    fn snapshot(&self, last: EntryId, state: u64) -> FirstSnapshot {
+        let is_restored = last.index.0 >= SKIPPED_INDICES;
+        FirstSnapshot {
+            last,
+            term: last.term.max(Term(if is_restored { now() } else { 0 })),
+            digest: xxh3_64([state, last.term.0].map(u64::to_le_bytes).as_flattened()),
+            follows: self.first_founder.filter(|_| is_restored),
+        }
+    }
 }
 
 impl<M: StateMachine> Sessions<M> {
@@ -80,7 +100,7 @@ impl<M: StateMachine> Sessions<M> {
 
     /// Whether the machine's snapshot has bytes that only a first state can keep.
     pub(crate) fn has_hidden_data(&mut self) -> bool {
-        self.may_hide_data() && self.measure(EntryId::ZERO).is_ok_and(|(_, bytes)| bytes > 0)
+        self.may_hide_data() && self.measure().is_ok_and(|(_, bytes)| bytes > 0)
     }
 
     /// Writes the first snapshot for the new directory `own` of a founder.
@@ -97,7 +117,7 @@ impl<M: StateMachine> Sessions<M> {
 
         let refusal = match (&wish.source, checkpoint) {
             (FirstState::Export(path), None) => {
-                let copied = self.copy_export(path, wish.after, out);
+                let copied = self.copy_export(path, wish, out);
                 return copied.map_err(|error| FirstStateError::Export(path.clone(), error));
             }
             (FirstState::Export(_), Some(_)) => {
@@ -120,25 +140,22 @@ impl<M: StateMachine> Sessions<M> {
     fn copy_export(
         &mut self,
         path: &Path,
-        after: EntryId,
+        wish: &FirstStateWish,
         out: &mut dyn Write,
     ) -> io::Result<Beginning> {
         let export = ExportReader::open(path)?;
-        let ExportHead { last, level } = export.head;
-        let bytes = export.length;
+        let ExportHead { last, level, descent } = export.head;
+        self.descent = Descent { id: None, parent: (descent.id, last) };
 
         // An export has only the machine's bytes. A snapshot begins with the level and the sessions.
         self.raise(level).map_err(io::Error::other)?;
         self.capture()(out)?;
         let file = digest_of(export.copy(out)?);
 
-        let last = far_after(last, after)?;
-        let digest =
-            xxh3_64([file, last.term.0, last.index.0].map(u64::to_le_bytes).as_flattened());
+        let last = wish.far_after(last)?;
         Ok(Beginning {
             origin: Origin::Export { file, path: hash_of(path), first: last.index.0 },
-            snapshot: Some(described(last, digest, bytes)),
-            may_vary: false,
+            snapshot: Some(wish.snapshot(last, file)),
         })
     }
 
@@ -154,32 +171,32 @@ impl<M: StateMachine> Sessions<M> {
         let salvaged = self.typed_parts().and_then(|typed| typed.salvaged());
         let last = match checkpoint {
             Some(checkpoint) if is_interrupted(checkpoint, own) => Ok(checkpoint.last),
-            Some(checkpoint) => far_after(checkpoint.last, wish.after),
-            None if is_asked => far_after(salvaged.unwrap_or_default(), wish.after),
+            Some(checkpoint) => {
+                self.descent = Descent { id: None, parent: (self.descent.id, checkpoint.last) };
+                wish.far_after(checkpoint.last)
+            }
+            None if is_asked => wish.far_after(salvaged.unwrap_or_default()),
             None => Ok(FIRST),
         };
         let last = last.map_err(unreadable)?;
 
-        let is_durable = self.is_durable();
-        let found = if is_durable {
+        let of_snapshot = if self.is_durable() {
             self.adopt_store(last, !is_asked && checkpoint.is_none(), own, out)?
         } else {
-            match self.copy_machine(last, out) {
+            match self.capture()(out).and_then(|()| self.write_machine(out)) {
                 Err(_) if !is_asked && !wish.has_snapshots => {
-                    return Ok(Beginning::without_state(Origin::Blank));
+                    return Ok(Beginning::without_state(Origin::Plain));
                 }
                 copied => Some(copied.map_err(unreadable)?).filter(|it| is_asked || it.1 > 0),
             }
         };
-
-        let snapshot = found.map(|(hash, bytes)| described(last, digest_of(hash), bytes));
-        let origin = match snapshot {
-            None => Origin::Empty,
-            Some(_) if is_asked => Origin::Machine,
-            Some(FirstSnapshot { digest, .. }) => Origin::Own { digest, snapshot: 0 },
+        let Some((of_snapshot, _)) = of_snapshot else {
+            return Ok(Beginning::without_state(Origin::Empty));
         };
-        let varies = if is_durable { self.has_varying_snapshots() } else { snapshot.is_some() };
-        Ok(Beginning { origin, snapshot, may_vary: varies && !is_asked })
+
+        let state = self.first_digest().map_err(unreadable)?.unwrap_or(of_snapshot);
+        let origin = if is_asked { Origin::Machine } else { Origin::Plain };
+        Ok(Beginning { origin, snapshot: Some(wish.snapshot(last, digest_of(state))) })
     }
 
     /// A durable machine keeps its data where it is, and its log begins with a stub. `None` if the store `is_new`
@@ -192,10 +209,10 @@ impl<M: StateMachine> Sessions<M> {
         out: &mut dyn Write,
     ) -> Result<Option<(Hash, u64)>, String> {
         self.owner = Some(StoreOwner { directory: own, stage: StoreStage::Founding });
-        let measured = match self.measure(last) {
+        let measured = match self.measure() {
             Ok((_, 0)) if is_new => return Ok(None),
             // A store may create its tables with its first commit.
-            Err(_) if is_new => self.commit(last).map(|()| self.measure(last))?,
+            Err(_) if is_new => self.commit(last).map(|()| self.measure())?,
             measured => measured,
         };
         let measured = measured.map_err(unreadable)?;
@@ -205,39 +222,44 @@ impl<M: StateMachine> Sessions<M> {
         Ok(Some(measured))
     }
 
-    /// Writes a real snapshot of the machine.
-    fn copy_machine(&self, last: EntryId, out: &mut dyn Write) -> io::Result<(Hash, u64)> {
-        self.capture()(out)?;
-        let (mut hash, bytes) = self.write_machine(last, out)?;
-
-        // The bytes of a hash map differ from founder to founder.
-        if let Some(digest) = self.typed_parts().and_then(|typed| typed.hash_map_digest()) {
-            let head = ExportHead { last, level: *self.level().borrow() };
-            let write = |out: &mut dyn Write| out.write_all(&digest.to_le_bytes());
-            (hash, _) = HashedState::new(head, io::sink()).take(write)?;
-        }
-        Ok((hash, bytes))
+    /// A hash that is equal for equal states, if the machine offers one.
+    fn first_digest(&self) -> io::Result<Option<Hash>> {
+        let hashed = match self.typed_parts().and_then(|typed| typed.hash_map_digest()) {
+            Some(digest) => {
+                Some(self.hash(|out| out.write_all(&digest.to_le_bytes()), &mut io::sink()))
+            }
+            None => self.machine.digest().map(|write| self.hash(write, &mut io::sink())),
+        };
+        Ok(hashed.transpose()?.map(|(hash, _)| hash))
     }
 
     /// The hash and the length of the machine's snapshot.
-    pub(crate) fn measure(&self, last: EntryId) -> io::Result<(Hash, u64)> {
-        self.write_machine(last, &mut io::sink())
+    pub(crate) fn measure(&self) -> io::Result<(Hash, u64)> {
+        self.write_machine(&mut io::sink())
     }
 
-    fn write_machine(&self, last: EntryId, out: &mut dyn Write) -> io::Result<(Hash, u64)> {
-        let head = ExportHead { last, level: *self.level().borrow() };
-        let take = || HashedState::new(head, out).take(self.machine.snapshot());
-        catch_unwind(AssertUnwindSafe(take))
+    fn write_machine(&self, out: &mut dyn Write) -> io::Result<(Hash, u64)> {
+        catch_unwind(AssertUnwindSafe(|| self.hash(self.machine.snapshot(), out)))
             .unwrap_or_else(|_| Err(io::Error::other("the state machine has panicked")))
+    }
+
+    /// Passes on what the machine writes. Returns the hash of those bytes and of the level, and their number.
+    fn hash(
+        &self,
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+        out: &mut dyn Write,
+    ) -> io::Result<(Hash, u64)> {
+        let head = ExportHead { descent: Descent::default(), ..self.export_head(EntryId::ZERO) };
+        HashedState::new(head, out).take(write)
     }
 
     /// With what the directory of a node begins that joins a cluster.
     pub(crate) fn origin_of_joiner(&mut self, has_snapshots: bool) -> Origin {
         // A store may load its data with its checkpoint. The start reports an error later.
         let _ = self.load_checkpoint();
-        match self.measure(EntryId::ZERO) {
+        match self.measure() {
             Ok((_, 0)) => Origin::Empty,
-            Err(_) if !has_snapshots => Origin::Blank,
+            Err(_) if !has_snapshots => Origin::Plain,
             // A program can fill a machine in memory again, but a store may be the only copy of its data.
             measured => Origin::Joined { saves_data: measured.is_ok() && self.is_durable() },
         }
@@ -253,7 +275,7 @@ impl<M: StateMachine> Sessions<M> {
         if self.is_durable() || is_replaced || !self.may_hide_data() {
             return Ok(());
         }
-        if self.measure(EntryId::ZERO).is_ok_and(|(_, bytes)| bytes == 0) {
+        if self.measure().is_ok_and(|(_, bytes)| bytes == 0) {
             return Ok(());
         }
 

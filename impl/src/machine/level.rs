@@ -11,7 +11,10 @@ use crate::storage::state::STUB;
 /// The newest level of the library's own entries and snapshots that this version knows. Raise it with
 /// each new form, and write that form only once `ClusterLevel::library` has reached the new number.
 /// Level 2 has the comparison of the replicas.
-const LIBRARY: u32 = 2;
+const LIBRARY: u32 = 3;
+
+/// From this level on, the log and the snapshots may have a founding id.
+const FOUNDING_IDS: u32 = 3;
 
 /// From this level on, no member runs release 5. A typed value may then have the readable form, and a node stops
 /// at a command of which it would lose a part.
@@ -36,8 +39,8 @@ impl ClusterLevel {
         ClusterLevel { library: LIBRARY, machine }
     }
 
-    /// The level to which a program raises its cluster. Only a typed value and a state machine with digests need the
-    /// library's level, so any other cluster logs no entry for it.
+    /// The level to which a program raises its cluster. Only a typed value, a state machine with digests and a cluster
+    /// without a founding id need the library's level, so any other cluster logs no entry for it.
     pub(crate) fn wanted(self, needs_library: bool) -> ClusterLevel {
         ClusterLevel { library: if needs_library { self.library } else { 0 }, ..self }
     }
@@ -45,6 +48,10 @@ impl ClusterLevel {
     /// Whether a member may run release 5.
     pub(crate) fn admits_release_5(self) -> bool {
         self.library < WITHOUT_RELEASE_5
+    }
+
+    pub(crate) fn has_founding_ids(self) -> bool {
+        self.library >= FOUNDING_IDS
     }
 
     /// Whether no part of `other` is higher.

@@ -4,6 +4,7 @@ pub(crate) mod apply;
 mod batch_pace;
 pub(crate) mod checkpoint;
 pub(crate) mod comparison;
+pub(crate) mod descent;
 pub(crate) mod durable;
 pub(crate) mod errors;
 pub(crate) mod export;
@@ -94,14 +95,16 @@ pub trait StateMachine: Send + 'static {
     /// has restored a snapshot or not. So sort a `HashMap`, and leave out the layout of a database. A node whose bytes
     /// differ [refuses reads and writes](crate::Handle::state_differs). If your snapshots meet this rule, return
     /// `Some(self.snapshot())`.
+    ///
+    /// Founders compare their first states in the same way. Without a digest, their snapshots need equal bytes.
     fn digest(&self) -> Option<impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static> {
         None::<fn(&mut dyn Write) -> io::Result<()>>
     }
 
     /// Whether the machine holds no data, and so equals each other machine that says so. The default is `false`.
     ///
-    /// A new node stores its machine's snapshot as the first state, and agrees on that state with its peers.
-    /// It skips both for a blank machine, and for a snapshot without bytes. A durable machine is never asked.
+    /// A new node stores its machine's snapshot as the first state, and compares that state with the other
+    /// founders'. It skips both for a blank machine, and for a snapshot without bytes. A durable machine is never asked.
     fn is_blank(&self) -> bool {
         false
     }

@@ -1,5 +1,5 @@
-//! Saves a node's own data before the cluster's state replaces it: at a founder that has borrowed its first state
-//! (`peers/first_state`), and at a node that joins with a store.
+//! Saves a node's own data before the cluster's state replaces it: at a node that joins with a store, and at a
+//! founder that an earlier release has let borrow another founder's first state.
 //!
 //! The order is: the export, the restore, the commit, and then the note in the register. Until that note, each
 //! start ignores the store's data and repeats the rest. The note may come before the new snapshot is durable. So a
@@ -13,11 +13,11 @@ use tracing::{info, warn};
 use crate::disk::DiskStorage;
 use crate::disk::origin::{Origin, name_of};
 use crate::machine::StateMachine;
-use crate::machine::export::{self, ExportHead};
+use crate::machine::export;
 use crate::machine::first_state::FIRST;
 use crate::machine::sessions::Sessions;
 use crate::peers::Register;
-use crate::peers::first_state::ChoiceEvent;
+use crate::peers::founding::FoundingEvent;
 use crate::storage::Storage;
 
 /// The export's name in the data directory.
@@ -36,8 +36,7 @@ pub(crate) struct ReplacedState {
 enum ReplacementCause {
     /// The register says whether this node has borrowed a state.
     Choice,
-    /// The log still begins with the founder's own snapshot, which has this digest. The founders may choose
-    /// another one at any moment, even while the node starts.
+    /// The log still begins with the founder's own snapshot, which has this digest.
     OwnSnapshot(u64),
     /// The node has joined, and has no snapshot yet.
     Joined { saves_data: bool },
@@ -68,10 +67,12 @@ impl ReplacedState {
     }
 
     fn is_awaited(&self) -> bool {
-        let choice = self.register.choice();
+        let is_borrowed = self.register.has_borrowed_state();
         match self.cause {
-            ReplacementCause::Choice => choice.is_borrowed,
-            ReplacementCause::OwnSnapshot(own) => choice.is_borrowed || choice.digest != Some(own),
+            ReplacementCause::Choice => is_borrowed,
+            ReplacementCause::OwnSnapshot(own) => {
+                is_borrowed || self.register.first_state() != Some(own)
+            }
             ReplacementCause::Joined { .. } => true,
         }
     }
@@ -122,7 +123,7 @@ impl<M: StateMachine> Sessions<M> {
     pub(super) fn save_unowned_store(&mut self) -> Result<(), String> {
         if self.is_durable()
             && let Some(replaced) = self.replaced.as_ref().filter(|it| !it.is_saved())
-            && self.measure(EntryId::ZERO).is_ok_and(|(_, bytes)| bytes > 0)
+            && self.measure().is_ok_and(|(_, bytes)| bytes > 0)
         {
             self.save_to(replaced, || ())?;
             info!(file = %replaced.file.display(), "saved what the store held before its first snapshot");
@@ -131,7 +132,7 @@ impl<M: StateMachine> Sessions<M> {
     }
 
     fn save_to(&self, replaced: &ReplacedState, advance: impl Fn()) -> Result<(), String> {
-        let head = ExportHead { last: replaced.last, level: *self.level().borrow() };
+        let head = self.export_head(replaced.last);
         let goes_on = || {
             advance();
             true
@@ -150,7 +151,7 @@ impl<M: StateMachine> Sessions<M> {
         self.commit(last)?;
 
         let Some(replaced) = self.replaced.take() else { return Ok(()) };
-        let noted = replaced.register.choose(ChoiceEvent::Restored);
+        let noted = replaced.register.step(FoundingEvent::Restored);
         noted.map(drop).map_err(|error| format!("the end of its restore cannot be saved: {error}"))
     }
 }

@@ -11,10 +11,8 @@ use crate::client::preferred::PreferredLeaders;
 use crate::driver::upkeep::scrub::ScrubPace;
 use crate::driver::verifier::Verify;
 use crate::machine::StateMachine;
-use crate::machine::checkpoint::StoreOwner;
 use crate::machine::first_state::FirstState;
 use crate::machine::pending::Stamper;
-use crate::node::origin::DirectoryPast;
 use crate::runtime::clock::{Clock, MonotonicClock, span};
 use crate::runtime::host::{NodeHost, Process};
 use crate::runtime::limits::Limits;
@@ -53,8 +51,6 @@ pub struct Builder {
     pub(super) scrub: ScrubPace,
     pub(super) level: u32,
     pub(super) compares: bool,
-    /// The data directory, once it is open.
-    pub(super) directory: Option<PathBuf>,
     pub(super) stuck_after: Duration,
     pub(super) preferred: PreferredLeaders,
     pub(crate) stamper: Option<Stamper>,
@@ -62,15 +58,10 @@ pub struct Builder {
     pub(crate) may_lack_stamp: bool,
     /// In some tests, a lease needs no letter from the peers.
     pub(crate) trusts_promises: bool,
-    /// [`Builder::open`] has saved the settings. It has also stored the first state, if the directory was new.
-    pub(super) has_opened_directory: bool,
     pub(crate) verify: Verify,
     pub(super) first_state: FirstState,
     /// See [`Builder::found_after`].
     pub(super) after: EntryId,
-    /// The owner of a durable machine's store, once the directory is open.
-    pub(super) owner: Option<StoreOwner>,
-    pub(super) past: Option<DirectoryPast>,
 }
 
 /// An election timeout that disks and networks within one site meet easily.
@@ -99,18 +90,14 @@ impl Builder {
             scrub: ScrubPace { bytes_per_second: 4 << 20, period: None },
             level: 0,
             compares: true,
-            directory: None,
             stuck_after: Duration::from_secs(5),
             preferred: PreferredLeaders::default(),
             stamper: None,
             may_lack_stamp: false,
             trusts_promises: false,
-            has_opened_directory: false,
             verify: Verify::Off,
             first_state: FirstState::Unowned,
             after: EntryId::ZERO,
-            owner: None,
-            past: None,
         }
     }
 

@@ -24,6 +24,7 @@ use crate::machine::pending::Proposer;
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::machine::typed::TypedParts;
+use crate::peers::Register;
 use crate::peers::settings::promise_of;
 use crate::storage::record::Payload;
 use crate::telemetry::vitals::VitalsWatch;
@@ -48,6 +49,7 @@ pub(super) struct MachineEnds {
     comparison: ComparisonWatch,
     typed: Option<TypedParts>,
     sessions: SessionPool,
+    register: Option<Register>,
 }
 
 impl MachineEnds {
@@ -62,6 +64,7 @@ impl MachineEnds {
                 known,
             },
             typed: machine.typed_parts(),
+            register: machine.register.clone(),
             sessions: SessionPool::new(machine.limits(), Arc::clone(&machine.long_answers)),
         }
     }
@@ -82,7 +85,8 @@ impl ClientEnds {
         let forwarder =
             letters.map(|letters| self.start_forwarder(driver, applier, transport, letters));
 
-        let MachineEnds { known, level, unfinished, comparison, typed, sessions } = self.shown;
+        let MachineEnds { known, level, unfinished, comparison, typed, sessions, register } =
+            self.shown;
         let vitals = VitalsWatch {
             owner: driver.observer.vitals(),
             applied: applier.applied.clone(),
@@ -106,7 +110,7 @@ impl ClientEnds {
             preferred: self.preferred,
             members: Arc::clone(driver.members.shown()),
             book: transport.address_book(),
-            founders: driver.lost_state.founders.clone(),
+            register,
             changing: Mutex::default(),
             vitals,
             metrics: Arc::clone(&driver.observer.metrics),

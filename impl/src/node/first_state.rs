@@ -1,9 +1,9 @@
 //! Creates the directory of a new node, and stores its first state: an export, or what the state machine holds.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use quorate_spec::{EntryId, NodeId};
+use quorate_spec::EntryId;
 use tracing::info;
 
 use super::StartError;
@@ -16,9 +16,6 @@ use crate::machine::StateMachine;
 use crate::machine::first_state::{FirstState, FirstStateError, FirstStateWish};
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions::Sessions;
-use crate::peers::files::REGISTER;
-use crate::peers::first_state::{ChoiceEvent, StateExtent};
-use crate::storage::Storage;
 
 impl Builder {
     /// Lets a new cluster begin with the state in this file, which [`Handle::export`](crate::Handle::export)
@@ -29,15 +26,15 @@ impl Builder {
     /// that has begun with another state is refused.
     ///
     /// The new cluster has no sessions. Its indices and terms begin far above the export's, so that it repeats none
-    /// that the old cluster has used since.
+    /// that the old cluster or an earlier restore has used. It serves once a majority has the snapshot of the founder
+    /// with the lowest id.
     #[must_use]
     pub fn found_from_export(self, file: impl Into<PathBuf>) -> Builder {
         Builder { first_state: FirstState::Export(file.into()), ..self }
     }
 
     /// Lets a new cluster begin with the state that the machine holds when you pass it to [`Builder::open`].
-    /// The founders refuse each other unless their snapshots have the same bytes, or their typed values are
-    /// equal. Members that join later start empty, and get the state from the leader.
+    /// The founders refuse each other unless their states are equal. Members that join later start empty, and get the state from the leader.
     ///
     /// A [durable](crate::DurableState) machine needs this only to take over a store that has belonged to a
     /// node. Pass a copy, because that node can no longer use the store afterwards. The store lacks the writes
@@ -53,7 +50,7 @@ impl Builder {
     /// entry. Without [`Builder::found_from_export`], this call includes [`Builder::found_from_machine`].
     ///
     /// An export, a store and a typed value know their last entry. So you need this only for another salvaged
-    /// machine, or to restore one export a second time.
+    /// machine.
     #[must_use]
     pub fn found_after(mut self, last: EntryId) -> Builder {
         if self.first_state == FirstState::Unowned {
@@ -86,21 +83,22 @@ impl Builder {
 
         let mut builder = self.clone();
         builder.adopt_level(&machine);
-        builder.create_with_state(directory, options, machine, true).await
+        builder.create_with_state(directory, options, false, machine).await
     }
 
-    /// Creates a new node's directory if the machine may hold data, or `in_any_case`. Returns the machine again.
+    /// Creates a new node's directory. Returns the machine again.
     pub(super) async fn create_with_state<M: StateMachine>(
         &self,
         directory: &Path,
         options: DiskOptions,
+        needs_init: bool,
         machine: M,
-        in_any_case: bool,
     ) -> Result<M, NodeError> {
         let is_founder = options.configuration.is_member(self.id);
         let wish = FirstStateWish {
             source: if is_founder { self.first_state.clone() } else { FirstState::Unowned },
             after: self.after,
+            first_founder: options.configuration.members().min().filter(|id| *id != self.id),
             has_snapshots: self.has_snapshots(),
         };
         let known = ClusterLevel::known(self.level);
@@ -111,24 +109,24 @@ impl Builder {
         if !has_state && let Some(typed) = machine.typed_parts() {
             typed.check_unused().map_err(|why| explain(FirstStateError::Machine(why)))?;
         }
-        if !has_state && !in_any_case {
-            return Ok(machine.into_machine());
-        }
 
         // The store must stay as it is if the node cannot start.
         self.validate()?;
         let directory = directory.to_path_buf();
         on_a_thread(move || {
-            first_snapshot::create(&directory, options, |own, out: &mut dyn Write| {
+            first_snapshot::create(&directory, options, needs_init, |own, out: &mut dyn Write| {
                 let beginning = if !has_state {
-                    Beginning::without_state(Origin::Blank)
+                    Beginning::without_state(Origin::Plain)
                 } else if is_founder {
                     machine.write_first_state(&wish, own, out).map_err(explain)?
                 } else {
                     Beginning::without_state(machine.origin_of_joiner(wish.has_snapshots))
                 };
-                if let Some(first) = &beginning.snapshot {
-                    log_first_state(own.node, first);
+                if let Some(FirstSnapshot { last, digest, .. }) = beginning.snapshot {
+                    info!(
+                        node = %own.node, index = last.index.0, state = format!("{digest:016x}"),
+                        "the new cluster begins with a state, which all founders need"
+                    );
                 }
                 Ok::<_, NodeError>(beginning)
             })?;
@@ -139,67 +137,6 @@ impl Builder {
 
     pub(super) fn has_snapshots(&self) -> bool {
         self.limits.entries_per_snapshot != u64::MAX
-    }
-
-    /// Lets a durable founder take part in the choice of the first state, although it did not when its directory
-    /// was created. Returns the machine again.
-    pub(super) async fn open_choice<M: StateMachine>(
-        &self,
-        storage: &DiskStorage,
-        machine: M,
-    ) -> Result<M, NodeError> {
-        let mut machine = Sessions::new(machine, self.limits.sessions);
-        if !self.must_open_choice(storage, &mut machine) {
-            return Ok(machine.into_machine());
-        }
-
-        let register = storage.register();
-        let last = storage.recovered().log.base();
-        let path = storage.path().join(REGISTER);
-        on_a_thread(move || {
-            let bytes = if last == EntryId::ZERO { 0 } else { length_of_state(&machine, last)? };
-
-            let noted = register.choose(ChoiceEvent::Measured(StateExtent { last, bytes }));
-            noted.map_err(|error| OpenError::Io {
-                action: "write",
-                path,
-                source: io::Error::other(error),
-            })?;
-            Ok(machine.into_machine())
-        })
-        .await
-    }
-
-    /// Whether this is a founder whose first state is its own store, and who has not offered that state yet.
-    fn must_open_choice(
-        &self,
-        storage: &DiskStorage,
-        machine: &mut Sessions<impl StateMachine>,
-    ) -> bool {
-        let register = storage.register();
-        let is_due = !register.missing_founders().is_empty() && !register.choice().is_open();
-        let is_own_store = self.first_state == FirstState::Unowned;
-        if !(is_due && is_own_store && machine.has_varying_snapshots()) {
-            return false;
-        }
-
-        let last = storage.recovered().log.base();
-        let is_from_export =
-            last != EntryId::ZERO && storage.state(last).is_some_and(|it| !it.bytes.is_stub());
-        !is_from_export
-    }
-}
-
-fn log_first_state(node: NodeId, first: &FirstSnapshot) {
-    let index = first.last.index.0;
-    let state = format!("{:016x}", first.digest);
-    info!(%node, index, state, "the new cluster begins with a state, which all founders need");
-}
-
-fn length_of_state(machine: &Sessions<impl StateMachine>, last: EntryId) -> Result<u64, NodeError> {
-    match machine.measure(last) {
-        Ok((_, bytes)) => Ok(bytes),
-        Err(error) => Err(explain(FirstStateError::Machine(error.to_string()))),
     }
 }
 

@@ -2,10 +2,10 @@
 
 pub(crate) mod builder;
 mod client_ends;
+mod directory;
 mod first_state;
 mod machine_checks;
 pub(crate) mod open;
-mod origin;
 mod parts;
 pub(crate) mod salvage;
 mod settings;
@@ -28,14 +28,16 @@ use crate::driver::errors::StopReason;
 use crate::driver::{Drive, Driver};
 use crate::machine::StateMachine;
 use crate::machine::apply::Applier;
-use crate::machine::checkpoint::{StoreOwner, StoreStage};
 use crate::machine::comparison::standing::SharedStanding;
+use crate::machine::first_state::FirstState;
 use crate::machine::level::ClusterLevel;
 use crate::machine::resume_error::ResumeError;
 use crate::machine::sessions::Sessions;
 use crate::node::builder::Builder;
 use crate::node::client_ends::MachineEnds;
+use crate::node::directory::OpenedDirectory;
 use crate::node::parts::{NodeParts, ResumedMachine};
+use crate::peers::Register;
 use crate::runtime::advice::{RECOVER, REPLACE};
 use crate::runtime::host::{NodeHost, Process, off_runtime};
 use crate::runtime::limits::LimitsError;
@@ -87,7 +89,7 @@ pub enum StartError {
         .0.display()
     )]
     NotCreated(PathBuf),
-    /// The founders have a first state, and the transport has no letters with which they could agree on it.
+    /// The founders have a first state, and the transport has no letters with which they could compare it.
     #[error(
         "the founders cannot compare their first states, because the transport carries no letters. \
          Let it carry them. Or begin again on new directories, either with one founder that adds the \
@@ -196,21 +198,41 @@ impl Builder {
         self.check_machine(&machine, &storage)?;
 
         let disk: Option<&DiskStorage> = (&storage as &dyn Any).downcast_ref();
-        self.directory = disk.map(|disk| disk.path().to_owned());
-        self.past = self.examine(disk, &wire)?;
-        self.owner =
-            disk.map(|disk| StoreOwner { directory: disk.identity(), stage: StoreStage::Running });
-        self.adopt_level(&machine);
-        if !self.has_opened_directory {
-            self.validate()?;
-            self.reconcile_any(&mut storage)?;
+        let directory = disk.map(OpenedDirectory::of);
+        match disk {
+            Some(disk) => self.check_source(disk, false)?,
+            None if self.first_state == FirstState::Unowned => {}
+            // Any other storage would drop the state in silence.
+            None => {
+                let why = "only `Builder::open` and `Builder::create_directory` found a cluster from a state";
+                return Err(StartError::NotRestored { last: EntryId::ZERO, why: why.to_owned() });
+            }
         }
+        let wire = match &directory {
+            Some(directory) => directory.protect(wire)?,
+            None => wire,
+        };
 
+        self.adopt_level(&machine);
+        self.validate()?;
+        self.reconcile_any(&mut storage)?;
+        self.launch(threads, Box::new(storage), directory, wire, machine)
+    }
+
+    /// Starts a node whose settings are saved.
+    fn launch<M: StateMachine>(
+        self,
+        threads: impl NodeHost,
+        storage: Box<dyn AnyStorage>,
+        directory: Option<OpenedDirectory>,
+        wire: Wire,
+        machine: M,
+    ) -> Result<RunningNode, StartError> {
         // The machine may block while it restores its state, which tokio forbids on the threads of its tasks.
         let runtime = tokio::runtime::Handle::try_current();
         off_runtime(|| {
             let _within = runtime.as_ref().map(|runtime| runtime.enter());
-            self.assemble(Process, &threads, Box::new(storage), wire, machine)
+            self.assemble(Process, &threads, storage, directory, wire, machine)
         })
     }
 
@@ -223,15 +245,16 @@ impl Builder {
         wire: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
-        self.assemble(host.clone(), &host, storage, wire, machine)
+        self.assemble(host.clone(), &host, storage, None, wire, machine)
     }
 
     /// Puts the node together, and starts its threads and tasks. `parts.rs` has the single steps.
     fn assemble<M: StateMachine>(
-        mut self,
+        self,
         host: impl Drive,
         threads: &impl NodeHost,
         storage: Box<dyn AnyStorage>,
+        directory: Option<OpenedDirectory>,
         Wire { transport, packets, letters }: Wire,
         machine: M,
     ) -> Result<RunningNode, StartError> {
@@ -244,7 +267,11 @@ impl Builder {
 
         // Nothing can fail after this recovery, so a failed start leaves no thread or task behind.
         let protocol = self.start_protocol(&*storage);
-        let machine = self.resume_machine(machine, &protocol.node, &*storage, letters.is_some())?;
+        let of_transport = transport.address_book().map(|book| book.register().clone());
+        let register = directory.as_ref().map(|it| it.register.clone()).or(of_transport);
+        let sessions =
+            self.wrap_machine(machine, directory.as_ref(), register, protocol.node.log())?;
+        let machine = resume_machine(sessions, &protocol.node, &*storage, letters.is_some())?;
 
         let shown = MachineEnds::of(&machine.sessions, ClusterLevel::known(self.level));
         let parts = NodeParts::new(self, protocol, &machine, budget, storage, &transport);
@@ -269,53 +296,59 @@ impl Builder {
         Ok(())
     }
 
-    /// Wraps the machine in its sessions, and brings it to an entry from which the node's log continues.
-    fn resume_machine<M: StateMachine>(
-        &mut self,
+    /// Wraps the machine in its sessions. If the log begins with entry 1, gives the machine the state before that entry.
+    fn wrap_machine<M: StateMachine>(
+        &self,
         machine: M,
-        node: &Node,
-        storage: &dyn Storage,
-        has_letters: bool,
-    ) -> Result<ResumedMachine<M>, StartError> {
+        directory: Option<&OpenedDirectory>,
+        register: Option<Register>,
+        log: &Log,
+    ) -> Result<Sessions<M>, StartError> {
+        let path = directory.map(|it| it.path.clone());
         let mut sessions = Sessions::new(machine, self.limits.sessions)
             .knowing(ClusterLevel::known(self.level))
-            .comparing(SharedStanding::new(self.compares.then_some(self.id), self.directory.take()))
-            .owned_by(self.owner)
-            .saving_to(self.past.as_ref().map(|past| past.replaced.clone()));
-        if let Some(past) = &self.past
-            && node.log().base() == EntryId::ZERO
+            .comparing(SharedStanding::new(self.compares.then_some(self.id), path))
+            .registered_in(register)
+            .owned_by(directory.map(|it| it.owner))
+            .saving_to(directory.map(|it| it.replaced.clone()));
+
+        if let Some(directory) = directory
+            && log.base() == EntryId::ZERO
         {
-            past.refuse_unstored_state(&mut sessions)?;
-            let settled = sessions.settle_first_state(past.origin, self.has_snapshots());
+            directory.refuse_unstored_state(&mut sessions)?;
+            let settled = sessions.settle_first_state(directory.origin, self.has_snapshots());
             settled.map_err(|it| StartError::NotRestored {
                 last: EntryId::ZERO,
                 why: it.to_string(),
             })?;
         }
-        let resumed = resume(&mut sessions, node.log(), storage);
-
-        // Only the attempt to restore the snapshot finds its damage.
-        let base = node.log().base();
-        let is_damaged =
-            storage.state(base).is_some_and(|state| state.bytes.damage().is_reported());
-        if is_damaged {
-            accept_lost_snapshot(resumed.err(), node, storage, has_letters)?;
-            let lost = Some(base);
-            return Ok(ResumedMachine {
-                sessions,
-                last: EntryId::ZERO,
-                lost,
-                refuses_entry_1: false,
-            });
-        }
-
-        let last = resumed?;
-        let awaited = sessions.awaited_replacement();
-        let refuses_entry_1 =
-            awaited.is_some_and(|it| it.has_joined()) && node.log().last() == base;
-        let lost = if awaited.is_some() && !refuses_entry_1 { Some(base) } else { None };
-        Ok(ResumedMachine { sessions, last, lost, refuses_entry_1 })
+        Ok(sessions)
     }
+}
+
+/// Brings the machine to an entry from which the node's log continues, unless a peer's snapshot has to do that.
+fn resume_machine<M: StateMachine>(
+    mut sessions: Sessions<M>,
+    node: &Node,
+    storage: &dyn Storage,
+    has_letters: bool,
+) -> Result<ResumedMachine<M>, StartError> {
+    let resumed = resume(&mut sessions, node.log(), storage);
+
+    // Only the attempt to restore the snapshot finds its damage.
+    let base = node.log().base();
+    let is_damaged = storage.state(base).is_some_and(|state| state.bytes.damage().is_reported());
+    if is_damaged {
+        accept_lost_snapshot(resumed.err(), node, storage, has_letters)?;
+        let lost = Some(base);
+        return Ok(ResumedMachine { sessions, last: EntryId::ZERO, lost, refuses_entry_1: false });
+    }
+
+    let last = resumed?;
+    let awaited = sessions.awaited_replacement();
+    let refuses_entry_1 = awaited.is_some_and(|it| it.has_joined()) && node.log().last() == base;
+    let lost = if awaited.is_some() && !refuses_entry_1 { Some(base) } else { None };
+    Ok(ResumedMachine { sessions, last, lost, refuses_entry_1 })
 }
 
 /// Runs the driver as a task, and publishes why it has stopped.

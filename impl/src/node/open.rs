@@ -18,8 +18,10 @@ use crate::machine::pending::LONGEST_STAMP;
 use crate::machine::sessions::pieces::ENTRY;
 use crate::machine::typed::{State, TypedMachine};
 use crate::node::builder::Builder;
+use crate::node::directory::OpenedDirectory;
 use crate::node::{RunningNode, StartError};
 use crate::runtime::advice::{RECOVER, REPLACE};
+use crate::runtime::host::Process;
 use crate::storage::Storage;
 use crate::tcp::{Addresses, ClusterId, Security, TcpOptions, TcpTransport, TransportError};
 use crate::transport::Wire;
@@ -52,7 +54,8 @@ pub struct Site {
 /// A node whose disk was lost no longer knows its votes, so it must never start again under its old
 /// id. The nodes that have met it refuse it: see
 /// [`Objection::OtherDirectory`](crate::tcp::Objection::OtherDirectory). If this could happen by
-/// mistake, for example with a disk that is not mounted, use [`Begin::Resume`].
+/// mistake, for example with a disk that is not mounted, use [`Begin::Resume`] after the first start, or
+/// [`Begin::Wait`] at every start.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Begin {
     /// Founds a new cluster with these first members, the founders. This node must be one of them,
@@ -60,11 +63,14 @@ pub enum Begin {
     /// each other. Until then the node sees no leader, and [`TransportStatus::missing_founders`]
     /// names the founders that it waits for.
     ///
-    /// The cluster begins with the data that the founders' state machines hold.
+    /// The cluster begins with the data that the founders' state machines hold, which must be equal.
     /// [`Builder::found_from_export`] and [`Builder::found_from_machine`] choose another first state.
     ///
     /// [`TransportStatus::missing_founders`]: crate::tcp::TransportStatus::missing_founders
     Found(BTreeSet<NodeId>),
+    /// Like [`Begin::Found`], but the cluster begins only when you call [`TcpTransport::init`] at one founder. So
+    /// nodes that start without their disks found no second cluster.
+    Wait(BTreeSet<NodeId>),
     /// Joins an existing cluster. The node waits until you add it, with [`Handle::add_member`]
     /// on one of the cluster's nodes.
     Join,
@@ -77,6 +83,19 @@ impl Begin {
     #[must_use]
     pub fn found(members: impl IntoIterator<Item = NodeId>) -> Begin {
         Begin::Found(members.into_iter().collect())
+    }
+
+    /// See [`Begin::Wait`].
+    #[must_use]
+    pub fn wait(members: impl IntoIterator<Item = NodeId>) -> Begin {
+        Begin::Wait(members.into_iter().collect())
+    }
+
+    fn founders(&self) -> Option<&BTreeSet<NodeId>> {
+        match self {
+            Begin::Found(founders) | Begin::Wait(founders) => Some(founders),
+            Begin::Join | Begin::Resume => None,
+        }
     }
 }
 
@@ -237,30 +256,36 @@ impl Builder {
     pub async fn open<M: StateMachine>(
         mut self,
         site: Site,
-        machine: M,
+        mut machine: M,
     ) -> Result<TcpNode, NodeError> {
         self.adopt_level(&machine);
         warn_of_untested_system(self.id);
         self.validate_network_limits()?;
 
-        DiskStorage::refuse_lost_identity(&site.directory)?;
-        let is_new = !DiskStorage::is_at(&site.directory);
-        // An existing node continues with the members in its log.
-        let members =
-            if is_new { first_members(self.id, &site)? } else { Configuration::default() };
+        let mut options =
+            DiskOptions::new(site.cluster.number(), self.id, Configuration::default());
+        options.recent_bytes = self.recent_bytes.unwrap_or(options.recent_bytes);
 
         // A new node listens first, so that a wrong address leaves no directory behind. An existing directory is
         // opened first: if another process uses both, the error should name the directory.
-        let listening = if is_new { Some(self.listen(&site).await?) } else { None };
-        let (storage, machine) = self.open_directory(&site, is_new, members, machine).await?;
-        self.has_opened_directory = true;
+        let mut listening = None;
+        DiskStorage::refuse_lost_identity(&site.directory)?;
+        if !DiskStorage::is_at(&site.directory) {
+            options.configuration = first_members(self.id, &site)?;
+            listening = Some(self.listen(&site).await?);
+            let needs_init = matches!(site.begin, Begin::Wait(_));
+            machine = self
+                .create_with_state(&site.directory, options.clone(), needs_init, machine)
+                .await?;
+        }
 
+        let storage = open_storage(&site, options).await?;
         match self.start_network(site, listening, &storage).await {
             Ok((network, wire)) => self.start_over_tcp(storage, network, wire, machine).await,
             Err(error) => {
                 // Releases the directory, so that the caller can try again.
                 storage.close().await;
-                Err(error.into())
+                Err(error)
             }
         }
     }
@@ -280,50 +305,21 @@ impl Builder {
             .await
     }
 
-    /// Creates or opens the directory, and makes it ready for the start. Returns the machine again.
-    async fn open_directory<M: StateMachine>(
-        &mut self,
-        site: &Site,
-        is_new: bool,
-        members: Configuration,
-        mut machine: M,
-    ) -> Result<(DiskStorage, M), NodeError> {
-        let mut options = DiskOptions::new(site.cluster.number(), self.id, members);
-        options.recent_bytes = self.recent_bytes.unwrap_or(options.recent_bytes);
-
-        if is_new {
-            machine =
-                self.create_with_state(&site.directory, options.clone(), machine, false).await?;
-        }
-
-        let storage = open_storage(site, options).await?;
-        if let Begin::Found(founders) = &site.begin {
-            warn_of_other_founders(self.id, founders, &storage);
-        }
-
-        let prepared = async {
-            let machine = self.open_choice(&storage, machine).await?;
-            let founds = matches!(&site.begin, Begin::Found(ids) if ids.contains(&self.id));
-            self.check_source(&storage, founds)?;
-            self.reconcile(&storage).await?;
-            Ok::<_, NodeError>(machine)
-        };
-        match prepared.await {
-            Ok(machine) => Ok((storage, machine)),
-            Err(error) => {
-                storage.close().await;
-                Err(error)
-            }
-        }
-    }
-
-    /// Starts the transport. It begins to listen now, unless it is `listening` already.
+    /// Checks the directory, saves the settings, and starts the transport. That begins to listen now, unless it is
+    /// `listening` already.
     async fn start_network(
-        &self,
+        &mut self,
         site: Site,
         listening: Option<Listening>,
         storage: &DiskStorage,
-    ) -> Result<(Arc<TcpTransport>, Wire), TransportError> {
+    ) -> Result<(Arc<TcpTransport>, Wire), NodeError> {
+        let founders = site.begin.founders();
+        if let Some(founders) = founders {
+            warn_of_other_founders(self.id, founders, storage);
+        }
+        self.check_source(storage, founders.is_some_and(|it| it.contains(&self.id)))?;
+        self.reconcile(storage).await?;
+
         let listening = match listening {
             Some(listening) => listening,
             None => self.listen(&site).await?,
@@ -361,8 +357,14 @@ impl Builder {
         machine: M,
     ) -> Result<TcpNode, NodeError> {
         let mut progress = storage.progress();
+        // The machine was asked for its first state when the directory was created.
+        let directory = OpenedDirectory { is_uncreated: false, ..OpenedDirectory::of(&storage) };
+        let launch = || {
+            self.check_machine(&machine, &storage)?;
+            self.launch(Process, Box::new(storage), Some(directory), wire, machine)
+        };
 
-        match on_a_thread(|| self.start(storage, wire, machine)).await {
+        match on_a_thread(launch).await {
             Ok(running) => Ok(TcpNode { running, network }),
             Err(error) => {
                 // Waits until the directory is released. The storage is dropped by now, and its
@@ -433,7 +435,9 @@ fn list(ids: &BTreeSet<NodeId>) -> String {
 /// The configuration with which a new directory begins.
 fn first_members(id: NodeId, site: &Site) -> Result<Configuration, NodeError> {
     match &site.begin {
-        Begin::Found(founders) => founding_configuration(id, founders.clone(), &site.peers),
+        Begin::Found(founders) | Begin::Wait(founders) => {
+            founding_configuration(id, founders.clone(), &site.peers)
+        }
         Begin::Join => Ok(Configuration::default()),
         Begin::Resume if DiskStorage::is_unfinished_at(&site.directory) => {
             Err(NodeError::Unfinished(site.directory.clone()))

@@ -204,7 +204,7 @@ impl NodeParts {
         delivery: ApplyQueue,
         control: mpsc::WeakSender<Control>,
     ) -> Driver<H> {
-        let Builder { id, limits, clock, scrub, past, trusts_promises, .. } = self.settings;
+        let Builder { id, limits, clock, scrub, trusts_promises, .. } = self.settings;
         let StartedProtocol { protocol, node, random, now } = self.started;
         let metrics = &self.observer.metrics;
         let outbox =
@@ -214,8 +214,7 @@ impl NodeParts {
         let chunks = self.storage.chunks();
         let upkeep =
             Upkeep::new(host.clone(), control, Arc::clone(metrics), chunks, scrub, kept_log);
-        let founders = past.and_then(|past| past.founders);
-        let lost_state = LostState::new(self.lost, founders, self.refuses_entry_1, metrics);
+        let lost_state = LostState::new(self.lost, self.refuses_entry_1, metrics);
 
         // Tells this run of the node from its earlier ones.
         let run = host.unique();

@@ -18,6 +18,7 @@ use crate::machine::export;
 use crate::machine::sessions::Sessions;
 use crate::node::StartError;
 use crate::node::open::on_a_thread;
+use crate::peers::founding::FoundingId;
 use crate::runtime::limits::SessionLimits;
 use crate::storage::record::Content;
 use crate::storage::{StorageError, Stretch};
@@ -49,6 +50,8 @@ pub struct Salvaged {
     pub is_old_copy: bool,
     /// The node's [directories](crate::Handle::directories).
     pub directories: BTreeMap<NodeId, DirectoryId>,
+    /// The [id of the node's cluster](crate::Handle::founding).
+    pub founding: Option<FoundingId>,
 }
 
 /// Why the data of a directory is unusable.
@@ -156,7 +159,7 @@ impl Salvage {
 
         let owner = StoreOwner { directory: remains.owner, stage: StoreStage::Salvaged };
         let mut machine = Sessions::new(machine, sessions).owned_by(Some(owner));
-        if remains.is_borrowed {
+        if remains.records.is_borrowed {
             let why = "this founder has not restored the first state of its cluster. Salvage another node";
             return Err(StartError::NotRestored { last: EntryId::ZERO, why: why.to_owned() }.into());
         }
@@ -175,12 +178,14 @@ impl Salvage {
             Some(damage) if done.index == Index::ZERO => return Err(damage.into()),
             damage => damage.map(|damage| describe(damage, done)),
         };
+        let founding = machine.descent().id.or(remains.records.founding());
+        machine.descent.id = founding;
         machine.commit(done).map_err(|why| SalvageError::NotApplied(done.index, why))?;
         if let Some(typed) = machine.typed_parts() {
             typed.set_salvaged(done);
         }
-        let Remains { is_old_copy, directories, .. } = remains;
-        Ok(Salvaged { last: done, damage, is_old_copy, directories })
+        let directories = remains.records.directories();
+        Ok(Salvaged { last: done, damage, is_old_copy: remains.is_old_copy, directories, founding })
     }
 }
 

@@ -110,7 +110,7 @@ impl AddressBook {
             last_address,
             changed: watch::Sender::default(),
         }));
-        book.admit(AdmissionEvent::Recorded(&book.register().notes()));
+        book.follow_register();
         book
     }
 

@@ -3,6 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) const REGISTER: &str = "register";
+pub(crate) const FOUNDING: &str = "founding";
 pub(crate) const ADDRESSES: &str = "addresses";
 pub(crate) const HISTORY: &str = "history";
 pub(crate) const EVIDENCE: &str = "evidence";
@@ -12,6 +13,7 @@ pub(crate) const SETTINGS: &str = "settings";
 #[derive(Default)]
 pub(crate) struct SavedTexts {
     pub(crate) register: String,
+    pub(crate) founding: Option<String>,
     pub(crate) addresses: Option<String>,
     pub(crate) history: Option<String>,
     pub(crate) evidence: Option<String>,

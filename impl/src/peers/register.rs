@@ -1,5 +1,5 @@
-//! Remembers with which data directory this node first met each other node. The register is a small
-//! file beside the log.
+//! Remembers to which cluster this node belongs, and with which data directory it first met each other node. The
+//! register is a small file beside the log.
 //!
 //! An id belongs to one disk. A server whose disk was emptied has forgotten its votes and what it
 //! acknowledged. If it came back under its old id, it could vote twice and lose acknowledged writes
@@ -19,18 +19,20 @@
 //! server is then refused until an operator removes the id: see [`forget`](crate::disk::forget).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::{self, Write};
+use std::fmt;
 use std::num::{NonZeroU16, NonZeroU64};
 use std::sync::{Arc, MutexGuard};
 
-use quorate_spec::{EntryId, Index, NodeId, Term};
+use quorate_spec::{EntryId, Log, NodeId};
 use quorate_sync::SavedValue;
 use thiserror::Error;
+use tracing::{info, warn};
 
-use super::files::{REGISTER, SETTINGS, SaveError, SaveFile, SavedTexts, sealed};
-use super::first_state::{ChoiceEvent, StateChoice, StateExtent, StateOffer};
-use super::founder_letter::FounderLetter;
-use super::founding::{DirectoryMatch, FoundingEvent, PeerRecords};
+use super::files::{FOUNDING, REGISTER, SETTINGS, SaveError, SaveFile, SavedTexts};
+use super::founding::{
+    Belonging, DirectoryMatch, FoundingEvent, FoundingId, FoundingPlan, PeerRecords,
+};
+use super::records_file::{parse, print, print_adopted};
 use super::settings::Settings;
 
 /// The number of a directory: a random number, not zero, that is drawn when the directory is
@@ -68,8 +70,6 @@ pub struct Register(Arc<RegisterState>);
 
 #[derive(Debug, Default)]
 struct RegisterState {
-    own: Option<DirectoryId>,
-    node: Option<NodeId>,
     notes: SavedValue<PeerRecords, RegisterFile>,
     /// What the other files of the directory contained when it was opened.
     addresses: Option<String>,
@@ -114,24 +114,9 @@ pub(crate) enum NotNoted {
 }
 
 impl Register {
-    /// The contents of a new file. A node that joins later has no founders.
-    pub(crate) fn fresh(node: NodeId, directory: u64, founders: BTreeSet<NodeId>) -> String {
-        print(directory, &PeerRecords::fresh(node, founders))
-    }
-
-    /// Like [`Register::fresh`], for founders that begin with the state that has this digest. `open` describes a
-    /// state that another founder's may replace.
-    pub(crate) fn fresh_with_state(
-        node: NodeId,
-        directory: u64,
-        founders: BTreeSet<NodeId>,
-        digest: Option<u64>,
-        open: Option<StateExtent>,
-    ) -> String {
-        let fresh = PeerRecords::fresh(node, founders);
-        let open = open.filter(|_| !fresh.missing.is_empty());
-        let state = StateChoice { digest, open, is_borrowed: false };
-        print(directory, &PeerRecords { state, ..fresh })
+    /// The contents of a new file.
+    pub(crate) fn fresh(node: NodeId, directory: u64, plan: FoundingPlan) -> String {
+        print(&PeerRecords::fresh(node, DirectoryId::new(directory), plan))
     }
 
     /// The register of this node and directory, with these files. The error is the name of an invalid file.
@@ -141,16 +126,14 @@ impl Register {
         texts: SavedTexts,
         save: SaveFile,
     ) -> Result<Register, &'static str> {
-        let SavedTexts { register, addresses, history, evidence, settings } = texts;
-        let records = parse(node, directory, &register).ok_or(REGISTER)?;
+        let SavedTexts { register, founding, addresses, history, evidence, settings } = texts;
+        let records = parse(node, directory, &register, founding.as_deref()).ok_or(REGISTER)?;
         let settings = match settings {
             Some(text) => Some(Settings::parse(&text).ok_or(SETTINGS)?),
             None => None,
         };
 
         let inner = RegisterState {
-            own: DirectoryId::new(directory),
-            node: Some(node),
             notes: SavedValue::new(records, RegisterFile::At(save)),
             addresses,
             history,
@@ -164,7 +147,7 @@ impl Register {
     pub(crate) fn without(&self, id: NodeId) -> Option<String> {
         let mut notes = PeerRecords::clone(&self.notes());
         notes.met.remove(&id)?;
-        Some(print(self.0.own?.0.get(), &notes))
+        Some(print(&notes))
     }
 
     /// The text of the address book, as the directory had it when it was opened.
@@ -203,12 +186,12 @@ impl Register {
     /// The directory of this node itself.
     #[must_use]
     pub fn own(&self) -> Option<DirectoryId> {
-        self.0.own
+        self.notes().directory
     }
 
     /// The directory of this node, and of each node that it has met.
     pub(crate) fn directories(&self) -> BTreeMap<NodeId, DirectoryId> {
-        self.notes().directories().chain(self.0.node.zip(self.0.own)).collect()
+        self.notes().directories()
     }
 
     /// The number of saved nodes that meet the condition.
@@ -224,21 +207,73 @@ impl Register {
     /// The fingerprint of the list of founders with which this node was started. `None` if it
     /// joined.
     pub(crate) fn founders(&self) -> Option<NonZeroU16> {
-        self.notes().fingerprint(self.0.node?)
+        let records = self.notes();
+        records.fingerprint(records.me)
     }
 
     /// Whether this node's list of founders has the id.
     pub(crate) fn is_founder(&self, id: NodeId) -> bool {
-        self.notes().founders.contains(&id)
+        self.notes().plan.founders.contains(&id)
     }
 
-    pub(crate) fn founder_count(&self) -> usize {
-        self.notes().founders.len()
+    /// The digest of the state with which this founder began.
+    pub(crate) fn first_state(&self) -> Option<u64> {
+        self.notes().plan.state
     }
 
-    /// The founders that have not confirmed this node yet. The node takes part once there are none.
+    pub(crate) fn belonging(&self) -> Belonging {
+        self.notes().belonging()
+    }
+
+    /// The id of the cluster in which this node takes part.
+    pub(crate) fn founding(&self) -> Option<FoundingId> {
+        self.notes().founding()
+    }
+
+    /// Whether this node is a founder that takes no part yet.
+    pub(crate) fn is_founding(&self) -> bool {
+        self.notes().is_founding()
+    }
+
+    pub(crate) fn waits_for_init(&self) -> bool {
+        let records = self.notes();
+        records.is_founding() && records.plan.needs_init
+    }
+
+    /// Whether this founder could elect itself, although its cluster has not begun.
+    pub(crate) fn waits_alone(&self) -> bool {
+        let records = self.notes();
+        records.is_founding() && records.plan.founders.len() == 1
+    }
+
     pub(crate) fn missing_founders(&self) -> BTreeSet<NodeId> {
-        self.notes().missing.clone()
+        self.notes().missing()
+    }
+
+    /// Whether this founder has yet to restore the first state of its cluster.
+    pub(crate) fn has_borrowed_state(&self) -> bool {
+        self.notes().is_borrowed
+    }
+
+    /// Call this before the node meets a peer. It changes no file.
+    pub(crate) fn follow_log(&self, log: &Log) {
+        if log.last() == EntryId::ZERO {
+            let _ = self.step(FoundingEvent::HasNoLog);
+        }
+    }
+
+    /// Says why this founder's cluster has not begun.
+    pub(crate) fn warn_of_founding(&self) {
+        let missing = Vec::from_iter(self.missing_founders().iter().map(NodeId::to_string));
+        if !missing.is_empty() {
+            warn!(
+                node = %self.notes().me, missing = missing.join(" "),
+                "the new cluster has not begun: this node waits until the missing founders confirm \
+                 it. If this node should have data, check its mount and its path. Otherwise start the \
+                 others with the same list of founders. If one of them refuses this node, another \
+                 warning gives the reason"
+            );
+        }
     }
 
     /// Saves a node, unless the register already has its id. Returns what was known before. Waits
@@ -253,93 +288,35 @@ impl Register {
         self.step(FoundingEvent::Met(id, directory)).map(|_| known)
     }
 
-    /// A founder that this node has saved has confirmed this node. Returns whether it was the last
-    /// one: then this node takes part, also after a restart. Only the last confirmation waits for
-    /// the disk.
-    #[cfg(test)]
-    pub(crate) fn confirmed_by(
-        &self,
-        id: NodeId,
-        founders: Option<NonZeroU16>,
-    ) -> Result<bool, NotNoted> {
-        self.step(FoundingEvent::Confirmed(id, founders))
-    }
-
-    pub(crate) fn choice(&self) -> StateChoice {
-        self.notes().state
-    }
-
-    /// Whether this founder and the one with this offer can still agree on a first state.
-    pub(crate) fn can_agree_with(&self, offer: StateOffer) -> bool {
-        let notes = self.notes();
-        notes.state.can_weigh(offer) && !notes.lacks_median()
-    }
-
-    /// Whether this founder has borrowed its first state, or may still do so.
-    pub(crate) fn may_lack_state(&self) -> bool {
-        let choice = self.choice();
-        choice.is_open() || choice.is_borrowed
-    }
-
-    /// Returns whether the choice has changed, and waits for the disk then.
-    pub(crate) fn choose(&self, event: ChoiceEvent) -> Result<bool, NotNoted> {
-        self.step(FoundingEvent::Choice(event))
-    }
-
-    /// What this founder sends to one with another fingerprint.
-    pub(crate) fn offer(&self) -> Option<Vec<u8>> {
-        let notes = self.notes();
-        Some(notes.state.offer()?.to_bytes(&notes.founders))
-    }
-
-    /// `None` unless these bytes are the offer of a founder with the same list.
-    pub(crate) fn read_offer(&self, sent: &[u8]) -> Option<StateOffer> {
-        StateOffer::parse(sent, &self.notes().founders)
-    }
-
-    /// What this founder tells another one, on a transport without the built-in handshake.
-    pub(crate) fn letter(&self) -> FounderLetter {
-        self.notes().letter(self.0.node.unwrap_or_default(), DirectoryId::number(self.0.own))
-    }
-
-    /// Notes what another founder has told this one, and waits for the disk. The error says what to do.
-    pub(crate) fn hear(&self, from: NodeId, letter: &FounderLetter) -> Result<(), String> {
-        let own = (self.0.node.unwrap_or_default(), DirectoryId::number(self.0.own));
-        let events = self.notes().hear(own, from, letter).map_err(|discord| discord.to_string())?;
-        let noted = events.into_iter().try_for_each(|event| self.step(event).map(drop));
-        noted.map_err(|error| error.to_string())
-    }
-
-    /// Ends the founding of a node that cannot ask the other founders.
-    pub(crate) fn begin_unconfirmed(&self) -> Result<(), NotNoted> {
-        let notes = self.notes();
-        let confirm =
-            |id: &NodeId| self.step(FoundingEvent::Confirmed(*id, notes.fingerprint(*id)));
-        notes.missing.iter().try_for_each(|id| confirm(id).map(drop))
-    }
-
-    /// Changes the records, first on disk and then in memory. Returns whether the file has changed.
+    /// Changes the records, first on disk and then in memory. Returns whether a file has changed.
     pub(crate) fn step(&self, event: FoundingEvent) -> Result<bool, NotNoted> {
-        let node = self.0.node.unwrap_or_default();
-        let own = DirectoryId::number(self.0.own);
         self.0.notes.update(
-            |records| records.step(node, event),
+            |records| records.step(event),
             |file, old, new| {
-                let text = print(own, new);
-                if text == print(own, old) {
-                    return Ok(false);
+                // No event changes both files.
+                let (name, text) = match print_adopted(new) {
+                    Some(text) if print_adopted(old).is_none() => (FOUNDING, text),
+                    _ if print(new) != print(old) => (REGISTER, print(new)),
+                    _ => return Ok(false),
+                };
+                file.save(name, &text)?;
+
+                if let Belonging::Member(Some(founding)) = new.belonging()
+                    && old.belonging() != new.belonging()
+                {
+                    info!(node = %new.me, %founding, "this node now belongs to the cluster with this founding id");
                 }
-                file.save(REGISTER, &text).map(|()| true)
+                Ok(true)
             },
         )
     }
 
     /// Whether the register has a file, so that saving a node waits for the disk.
     pub(crate) fn is_on_disk(&self) -> bool {
-        self.0.own.is_some()
+        self.own().is_some()
     }
 
-    pub(super) fn notes(&self) -> Arc<PeerRecords> {
+    pub(crate) fn notes(&self) -> Arc<PeerRecords> {
         self.0.notes.get()
     }
 }
@@ -352,114 +329,5 @@ pub(crate) struct OnDisk(pub(crate) Register);
 impl Drop for OnDisk {
     fn drop(&mut self) {
         *self.0.files() = RegisterFile::Closed;
-    }
-}
-
-/// The word before the list of founders: the first one until all founders have confirmed this node,
-/// and the second one afterwards.
-const FOUNDING: &str = "founding";
-const FOUNDED: &str = "founded";
-const BORROWED: &str = "borrowed state";
-
-pub(super) fn print(own: u64, notes: &PeerRecords) -> String {
-    // The first line contains the directory's number, so the file of another directory is invalid
-    // here.
-    let mut text = format!("quorate register of {own:016x}\n");
-    if !notes.founders.is_empty() {
-        text += if notes.missing.is_empty() { FOUNDED } else { FOUNDING };
-        for id in &notes.founders {
-            // Writing to a string cannot fail.
-            let _ = write!(text, " {id}");
-        }
-        text.push('\n');
-    }
-
-    if let Some(state) = notes.state.digest {
-        text += &format!("state {state:016x}\n");
-    }
-    // These two lines go once the founding is complete.
-    if let Some(StateExtent { last, bytes }) = notes.state.open {
-        text += &format!("choosing {} {} {bytes}\n", last.term.0, last.index.0);
-    }
-    if notes.state.is_borrowed {
-        text += &format!("{BORROWED}\n");
-    }
-
-    for (id, directory) in &notes.met {
-        let number = DirectoryId::number(*directory);
-        // Cannot fail either.
-        let _ = writeln!(text, "node {id} directory {number:016x}");
-    }
-    sealed(text)
-}
-
-/// The id of the directory to which the text of a register belongs. `None` if the text is damaged.
-pub(crate) fn owner_of(node: NodeId, text: &str) -> Option<u64> {
-    let number = text.lines().next()?.rsplit(' ').next()?;
-    let directory = u64::from_str_radix(number, 16).ok()?;
-    parse(node, directory, text).map(|_| directory)
-}
-
-/// Like [`Register::directories`], for the text of a register that may be missing or damaged.
-pub(crate) fn directories_in(
-    node: NodeId,
-    directory: u64,
-    text: Option<&str>,
-) -> BTreeMap<NodeId, DirectoryId> {
-    let notes = text.and_then(|text| parse(node, directory, text)).unwrap_or_default();
-    notes.directories().chain(DirectoryId::new(directory).map(|own| (node, own))).collect()
-}
-
-/// Whether the register with this text says that the node's store still lacks the cluster's first state.
-pub(crate) fn says_borrowed(text: &str) -> bool {
-    text.lines().any(|line| line == BORROWED)
-}
-
-pub(super) fn parse(node: NodeId, directory: u64, text: &str) -> Option<PeerRecords> {
-    let mut notes = PeerRecords::default();
-    for line in text.lines().skip(1) {
-        let (word, rest) = line.split_once(' ')?;
-        match word {
-            FOUNDING | FOUNDED => {
-                let ids = rest.split(' ').map(|id| id.parse().ok().map(NodeId));
-                notes = PeerRecords::fresh(node, ids.collect::<Option<_>>()?);
-                if word == FOUNDED {
-                    notes.missing.clear();
-                }
-            }
-            "state" => notes.state.digest = Some(u64::from_str_radix(rest, 16).ok()?),
-            "choosing" => {
-                let mut numbers = rest.split(' ').map_while(|number| number.parse().ok());
-                let last = EntryId { term: Term(numbers.next()?), index: Index(numbers.next()?) };
-                notes.state.open = Some(StateExtent { last, bytes: numbers.next()? });
-            }
-            _ if line == BORROWED => notes.state.is_borrowed = true,
-            "node" => {
-                let (id, directory) = rest.split_once(" directory ")?;
-                let directory = u64::from_str_radix(directory, 16).ok()?;
-                notes.met.insert(NodeId(id.parse().ok()?), DirectoryId::new(directory));
-            }
-            _ => break,
-        }
-    }
-
-    // Printing the records again checks the rest of the text, with its checksum.
-    if print(directory, &notes) == text { Some(notes) } else { None }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_register_of_a_founder_of_release_5_opens_while_it_chooses_its_state() {
-        let lines = "quorate register of 000000000000feed\nfounding 1 2 3\nstate 0000000000000abc\n\
-                     choosing 4 5 600\nborrowed state\nnode 2 directory 0000000000000022\n";
-        let notes = parse(NodeId(1), 0xfeed, &sealed(lines.to_owned())).expect("it is intact");
-        let last = EntryId { term: Term(4), index: Index(5) };
-        assert_eq!(notes.state.digest, Some(0xabc));
-        assert_eq!(notes.state.open, Some(StateExtent { last, bytes: 600 }));
-        assert!(notes.state.is_borrowed);
-        assert_eq!(notes.met, [(NodeId(2), DirectoryId::new(0x22))].into());
     }
 }

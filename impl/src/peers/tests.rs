@@ -10,6 +10,7 @@ use super::addresses::Addresses;
 use super::admission::evidence::{Kept, LogOutline};
 use super::admission::{AdmissionEvent, Ruling};
 use super::files::SavedTexts;
+use super::founding::FoundingPlan;
 use super::history::{PeerHistory, PeerMark};
 use super::introduction::{self, Announcement, Introduction, Location, MOST_NODES, SavedBook};
 use super::promise::{PromiseAction, PromiseEvent};
@@ -323,7 +324,7 @@ fn the_history_and_the_testimony_keep_their_form() {
 #[test]
 fn a_peer_corrects_only_the_directory_of_a_future_member_that_has_never_served() {
     let adopts = |founders: &[NodeId], members: &[NodeId], kept, names_it: bool| {
-        let register = Register::fresh(ME, 1, founders.iter().copied().collect());
+        let register = Register::fresh(ME, 1, FoundingPlan::of(founders.iter().copied()));
         let texts = SavedTexts { register, ..SavedTexts::default() };
         let register = Register::open(ME, 1, texts, Box::new(|_, _| Ok(()))).expect("it is new");
         let book = AddressBook::open(ME, register, &Addresses::new([(ME, "a:1")]));

@@ -82,8 +82,9 @@ impl AddressBook {
         self.read().admission.disowns(id, directory)
     }
 
-    pub(crate) fn begun_with(&self) -> Option<Vec<Option<DirectoryId>>> {
-        self.read().admission.begun_with()
+    /// Takes in a change of the register that no ruling has caused.
+    pub(crate) fn follow_register(&self) {
+        self.admit(AdmissionEvent::Recorded(&self.register().notes()));
     }
 
     pub(crate) fn diverged_leader(&self) -> Option<NodeId> {

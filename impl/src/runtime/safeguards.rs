@@ -29,8 +29,18 @@ pub(crate) enum Safeguard {
     ComparesCommits,
     /// A founder takes part only after all founders have confirmed it.
     WaitsForFounders,
-    /// Or after a founder has told it that the cluster has begun.
-    TellsLateFounders,
+    /// Or after a member has shown the id that the founder has proposed.
+    FollowsMembers,
+    /// A confirmation counts only with the same proposal.
+    ComparesProposals,
+    /// A cluster that needs an operator's word waits for it.
+    WaitsForInit,
+    /// Nodes of different foundings refuse each other.
+    RefusesOtherFoundings,
+    /// A member that has not applied its cluster's adopted id yet is not refused.
+    AdmitsMembersWithoutId,
+    /// Only the first id in a log counts.
+    KeepsFirstId,
     /// A node hears only one process under each id.
     RefusesTwins,
     /// A process is a twin only if the earlier one still answers.

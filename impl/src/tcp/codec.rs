@@ -29,7 +29,7 @@ pub const VERSION: u8 = 3;
 pub(crate) const OLDEST_VERSION: u8 = 5;
 /// The newest version of the protocol that this node speaks. A connection uses the newest one that both
 /// nodes know.
-pub(crate) const NEWEST_VERSION: u8 = 5;
+pub(crate) const NEWEST_VERSION: u8 = 6;
 
 /// The kind of a record, without its bytes.
 #[derive(Clone, Copy, Serialize, Deserialize)]

@@ -9,6 +9,8 @@ use thiserror::Error;
 use super::greeting::Objection;
 use super::tls::TlsFault;
 use super::wire_error::WireError;
+use crate::peers::founding::FoundingId;
+use crate::runtime::advice::OTHER_FOUNDING;
 
 /// Why there is no connection, or why it has ended. A fault concerns only this one connection.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -27,6 +29,17 @@ pub enum Fault {
     /// This node refused the other one.
     #[error("this node refused the connection: {0}")]
     TurnedAway(Objection),
+    /// The nodes belong to different foundings. `None` stands for a cluster that is older than release 18.
+    #[error(
+        "the other node belongs to {}, and this node to {}. {OTHER_FOUNDING}",
+        FoundingId::describe(*.other), FoundingId::describe(*.own)
+    )]
+    OtherFounding {
+        /// The founding of this node.
+        own: Option<FoundingId>,
+        /// The founding of the other node.
+        other: Option<FoundingId>,
+    },
     /// This node could not save the other node's directory, so it refused the connection.
     #[error("refused the connection, because the other node's identity could not be saved: {0}")]
     NotNoted(String),
@@ -144,6 +157,7 @@ impl Fault {
             | Fault::Broken(_) => false,
             Fault::Refused(objection) | Fault::TurnedAway(objection) => !objection.is_not_yet(),
             Fault::NotNoted(_)
+            | Fault::OtherFounding { .. }
             | Fault::Crowded
             | Fault::Screened(_)
             | Fault::Tls(_)

@@ -1,126 +1,109 @@
-//! Founds a new cluster: until every founder has confirmed this node, the transport uses no
-//! connection. `peers/founding.rs` has the rules, and the reason why they never allow a second
-//! cluster.
+//! The built-in transport's part in a founding: it shows each peer to which cluster this node belongs, and takes an
+//! operator's word. `peers/founding` has the rules.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_spec::NodeId;
+use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::{sleep, timeout};
 
 use super::fault::Fault;
-use super::identity::Identity;
-use super::peer_verification::{Greeter, note, take_begun};
+use super::peer_verification::note;
 use super::shared::{Stream, TransportState};
-use crate::peers::DirectoryId;
-use crate::peers::first_state::StateOffer;
-use crate::peers::founding::{DirectoryMatch, FoundingEvent};
+use super::status::LinkState;
+use super::wire_error::WireError;
+use crate::peers::founding::{Belonging, FoundingEvent, FoundingId};
 
-/// How often the log names the missing founders.
+/// From this version of the protocol on, a handshake shows the cluster of each side.
+pub(super) const SHOWS_BELONGING: u8 = 6;
+
+/// The bytes of a [`Belonging`], which is filled up with zeros and followed by a checksum.
+const SHOWN: usize = 12;
+
+/// How long [`init`] waits for the founders.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// How often the log says that the cluster has not begun.
 const REMINDER: Duration = Duration::from_secs(30);
 
-/// Reads the offer that may follow a refusal of this node's fingerprint. Returns whether the two founders can still
-/// agree on a state.
-pub(crate) async fn takes_offer(
+/// Why [`TcpTransport::init`](super::TcpTransport::init) has founded no cluster. Nothing has changed.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+#[non_exhaustive]
+pub enum InitError {
+    /// The node belongs to a cluster.
+    #[error("this node already belongs to a cluster. A cluster is founded only once")]
+    AlreadyFounded,
+    /// The node was started to join a cluster.
+    #[error("this node was started to join a cluster, so it cannot found one. Ask a founder")]
+    NotAFounder,
+    /// A founder is silent, refuses this node, or belongs to a cluster. The text names each one, with the reason.
+    #[error("no cluster was founded, because not all founders have agreed. {0}")]
+    Unconfirmed(String),
+}
+
+/// Each side sends its belonging, and reads the other's.
+pub(super) async fn exchange(
     shared: &TransportState,
-    peer: &Identity,
     stream: &mut Stream,
-) -> Result<bool, Fault> {
+) -> Result<Belonging, Fault> {
+    let mut own = postcard::to_vec(&shared.register.belonging()).expect("all lengths are known");
+    own.resize(SHOWN, 0);
+    own.extend(crc32c::crc32c(&own).to_le_bytes());
+    stream.write_all(&own).await.map_err(Fault::of_io)?;
+    stream.flush().await.map_err(Fault::of_io)?;
+
+    let mut other = [0; SHOWN + 4];
+    stream.read_exact(&mut other).await.map_err(Fault::of_io)?;
+    let (shown, checksum) = other.split_at(SHOWN);
+    if checksum != crc32c::crc32c(shown).to_le_bytes() {
+        return Err(WireError::Checksum.into());
+    }
+    Ok(postcard::from_bytes(shown).map_err(|_| WireError::Malformed)?)
+}
+
+pub(super) async fn init(shared: &TransportState) -> Result<FoundingId, InitError> {
     let register = &shared.register;
-    let is_founder = register.is_founder(peer.id)
-        && register.judge(peer.id, peer.directory) != DirectoryMatch::Other;
-    if !is_founder || !register.choice().is_open() {
-        return Ok(false);
+    match register.belonging() {
+        Belonging::Member(_) => return Err(InitError::AlreadyFounded),
+        Belonging::Joining => return Err(InitError::NotAFounder),
+        Belonging::Meeting | Belonging::Proposing(_) => {}
     }
 
-    let mut sent = [0; StateOffer::LENGTH];
-    if stream.read_exact(&mut sent).await.is_err() {
-        return Ok(false);
-    }
-    let Some(offer) = register.read_offer(&sent) else { return Ok(false) };
-
-    let offered = FoundingEvent::Offered(peer.id, offer);
-    let is_taken = note(shared, move |register| register.step(offered)).await?;
-    if is_taken {
-        tracing::warn!(
-            node = %shared.me.id,
-            "the snapshots of the founders differ, so this node will save its own data and begin with another founder's"
-        );
-    }
-    Ok(register.can_agree_with(offer))
-}
-
-/// Follows a late founder's refusal, with the founders' directories and a checksum.
-const BEGUN: &[u8; 8] = b"QBEGUN 1";
-
-fn begun_bytes(directories: &[Option<DirectoryId>]) -> Vec<u8> {
-    let mut bytes = BEGUN.to_vec();
-    for directory in directories {
-        bytes.extend(DirectoryId::number(*directory).to_le_bytes());
-    }
-    let checksum = crc32c::crc32c(&bytes);
-    bytes.extend(checksum.to_le_bytes());
-    bytes
-}
-
-/// Tells a late founder that the cluster has begun, if it has.
-pub(crate) async fn tell_begun(shared: &TransportState, stream: &mut Stream) {
-    if let Some(directories) = shared.book.begun_with() {
-        // After an error, the next attempt repeats it.
-        let _ = stream.write_all(&begun_bytes(&directories)).await;
-        let _ = stream.shutdown().await;
-    }
-}
-
-/// Reads what [`tell_begun`] sends. Any other caller closes the connection.
-pub(crate) async fn hear_begun(
-    shared: &TransportState,
-    caller: &Identity,
-    stream: &mut Stream,
-) -> Result<(), Fault> {
-    // The message has the same length for any directories.
-    let mut sent = begun_bytes(&vec![None; shared.register.founder_count()]);
-    if stream.read_exact(&mut sent).await.is_err() {
-        return Ok(());
-    }
-
-    let numbers = sent[BEGUN.len()..].as_chunks().0.iter().copied().map(u64::from_le_bytes);
-    let directories: Vec<_> = numbers.map(DirectoryId::new).collect();
-    // Encoding the directories again checks the first bytes and the checksum.
-    if sent == begun_bytes(&directories) {
-        take_begun(shared, caller, &directories).await?;
-    }
-    Ok(())
-}
-
-/// Logs the missing founders, until there are none.
-pub(crate) async fn warn_of_missing(shared: Arc<TransportState>) {
-    let mut wait = shared.limits.silence;
-    while shared.is_founding() {
-        tokio::time::sleep(wait).await;
-
-        let missing = shared.register.missing_founders();
-        if !missing.is_empty() {
-            let missing: Vec<_> = missing.iter().map(NodeId::to_string).collect();
-            tracing::warn!(
-                node = %shared.me.id, missing = missing.join(" "),
-                "the new cluster has not begun: this node waits until the missing founders confirm \
-                 it. If this node should have data, check its mount and its path. Otherwise start the \
-                 others with the same list of founders. If one of them refuses this node, the warning \
-                 `no connection` gives the reason"
-            );
+    let step = async |event| {
+        let noted = note(shared, move |register| register.step(event)).await;
+        noted.map_err(|fault| InitError::Unconfirmed(fault.to_string()))
+    };
+    let found = async {
+        step(FoundingEvent::InitBegun).await?;
+        // Another call may begin meanwhile, and ask all founders again.
+        while register.is_founding() {
+            shared.book.wait_until(|_| register.missing_founders().is_empty()).await;
+            step(FoundingEvent::Init).await?;
         }
-        wait = REMINDER;
-    }
+        Ok(())
+    };
+    timeout(PATIENCE, found).await.unwrap_or(Ok(()))?;
+
+    shared.book.follow_register();
+    register.founding().ok_or_else(|| InitError::Unconfirmed(reasons(shared)))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Why each missing founder is missing.
+fn reasons(shared: &TransportState) -> String {
+    let reasons = shared.register.missing_founders().into_iter().map(|id| {
+        match shared.peer(id).map(|peer| peer.status().link) {
+            Some(LinkState::Down(fault)) => format!("Node {id}: {fault}"),
+            _ => format!("Node {id} has not answered"),
+        }
+    });
+    reasons.collect::<Vec<_>>().join(". ")
+}
 
-    #[test]
-    fn the_list_of_directories_has_the_bytes_of_release_5() {
-        let sent = begun_bytes(&[DirectoryId::new(0x0102), None]);
-        assert_eq!(sent, b"QBEGUN 1\x02\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x43\x6d\xb7\xa0");
+/// Says in the log why the cluster has not begun, until it has.
+pub(super) async fn warn_while_founding(shared: Arc<TransportState>) {
+    sleep(shared.limits.silence).await;
+    while shared.register.is_founding() {
+        shared.register.warn_of_founding();
+        sleep(REMINDER).await;
     }
 }

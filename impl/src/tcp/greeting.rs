@@ -12,6 +12,9 @@
 //! stays the same for as long as the id exists: see [`Register`](crate::disk::Register). It is zero
 //! if the node has no directory. `founders` is a fingerprint of the list of founders and of the state with
 //! which the node was first started. It is zero for a node that joined.
+//!
+//! From version 6 on, the first answer only agrees on the version. Each side then shows its cluster (`founding.rs`),
+//! and the callee answers again.
 
 use std::num::NonZeroU16;
 
@@ -117,6 +120,9 @@ pub enum Objection {
          keep trying. If this lasts, start the founders that the log names as missing"
     )]
     Founding,
+    /// The nodes belong to different foundings. Both sides report this as [`Fault::OtherFounding`], with the two ids.
+    #[error("the nodes belong to different foundings of clusters with one name")]
+    OtherFounding,
     /// The other node has a reason that this version does not know.
     #[error(
         "the refusing node runs a later version, and this one does not know its reason: read the log of \
@@ -126,7 +132,7 @@ pub enum Objection {
 }
 
 impl Objection {
-    pub(crate) const ALL: [Objection; 13] = [
+    pub(crate) const ALL: [Objection; 14] = [
         Objection::ForeignCluster,
         Objection::WrongNode,
         Objection::SameNode,
@@ -140,6 +146,7 @@ impl Objection {
         Objection::NotMet,
         Objection::OtherFounders,
         Objection::Founding,
+        Objection::OtherFounding,
     ];
 
     /// Whether the other node only has to try again later. This objection disappears by itself.
@@ -331,8 +338,8 @@ mod tests {
         let me = identity("a", 2);
         let hello = Greeting::new(&identity("a", 1), NodeId(2), Purpose::Messages);
         assert_eq!(hello.judge(&me), Ok(NEWEST_VERSION));
-        let of_release_16 = Greeting { versions: (3, 5), ..hello.clone() };
-        assert_eq!(of_release_16.judge(&me), Ok(5));
+        let of_release_17 = Greeting { versions: (5, 5), ..hello.clone() };
+        assert_eq!(of_release_17.judge(&me), Ok(5));
         let older = Greeting { versions: (3, 4), ..hello.clone() };
         assert_eq!(older.judge(&me), Err(Objection::Version));
         assert_eq!(hello.judge(&identity("b", 2)), Err(Objection::ForeignCluster));

@@ -13,7 +13,7 @@ use tracing::{Instrument, info_span};
 
 use super::codec;
 use super::fault::Fault;
-use super::founding::hear_begun;
+use super::founding::{self, SHOWS_BELONGING};
 use super::frame::{self, FrameKind, FrameReader, KEPT};
 use super::frame_budget::LongFrame;
 use super::greeting::{Greeting, Objection, Purpose};
@@ -21,7 +21,7 @@ use super::half_open::HandshakeSlot;
 use super::introductions;
 use super::limits::NetLimits;
 use super::peer::write;
-use super::peer_verification::{VerificationFailure, disowned, meet};
+use super::peer_verification::{VerificationFailure, disowned, is_early, meet};
 use super::seats::SeatGuard;
 use super::shared::{Duplex, Stream, TransportState};
 use super::snapshot;
@@ -36,6 +36,7 @@ struct Visitor {
     stream: Stream,
     version: u8,
     greeting: Greeting,
+    is_early: bool,
     seat: SeatGuard,
     /// Its place among the strangers, if its address is unknown.
     stranger: Option<OwnedSemaphorePermit>,
@@ -135,41 +136,41 @@ async fn welcome(
     let greeting = Greeting::read(&mut stream).await?;
     let answer = shared.greeting(greeting.sender.id, greeting.purpose);
 
-    let met = match greeting.judge(&shared.me) {
-        Ok(_) if !is(greeting.sender.id) => Err(Objection::Certificate.into()),
-        Ok(version) => meet(shared, &greeting.sender).await.map(|()| version),
-        Err(objection) => Err(objection.into()),
+    let version = match greeting.judge(&shared.me) {
+        Ok(_) if !is(greeting.sender.id) => {
+            return refuse(stream, answer, Objection::Certificate).await;
+        }
+        Ok(version) => version,
+        Err(objection) => return refuse(stream, answer, objection).await,
     };
 
-    match met {
-        Ok(version) => {
-            let id = greeting.sender.id;
-            // Takes the seat first, because an earlier connection of the same node then frees its
-            // place.
-            let seat = shared.seats.take(id, greeting.purpose).await;
-
-            let mut stranger = None;
-            if !shared.book.is_named(id) {
-                let Ok(place) = Arc::clone(&shared.strangers).try_acquire_owned() else {
-                    return refuse(stream, answer, Objection::Stranger).await;
-                };
-                stranger = Some(place);
-            }
-
-            answer.write(&mut stream).await?;
-            Ok(Visitor { stream, version, greeting, seat, stranger })
-        }
-        Err(VerificationFailure { objection: Objection::Founding, fault }) => {
-            Greeting { verdict: Some(Objection::Founding), ..answer }.write(&mut stream).await?;
-            hear_begun(shared, &greeting.sender, &mut stream).await.and(Err(fault))
-        }
-        Err(VerificationFailure { objection, fault }) => {
-            let offer =
-                if objection == Objection::OtherFounders { shared.register.offer() } else { None };
-            send_objection(stream, answer, objection, &offer.unwrap_or_default()).await?;
-            Err(fault)
-        }
+    let mut shown = None;
+    if version >= SHOWS_BELONGING {
+        answer.write(&mut stream).await?;
+        shown = Some(founding::exchange(shared, &mut stream).await?);
     }
+    if let Err(VerificationFailure { objection, fault }) =
+        meet(shared, &greeting.sender, shown).await
+    {
+        send_objection(stream, answer, objection).await?;
+        return Err(fault);
+    }
+    let is_early = is_early(shared, shown);
+
+    let id = greeting.sender.id;
+    // Takes the seat first, because an earlier connection of the same node then frees its place.
+    let seat = shared.seats.take(id, greeting.purpose).await;
+
+    let mut stranger = None;
+    if !shared.book.is_named(id) {
+        let Ok(place) = Arc::clone(&shared.strangers).try_acquire_owned() else {
+            return refuse(stream, answer, Objection::Stranger).await;
+        };
+        stranger = Some(place);
+    }
+
+    answer.write(&mut stream).await?;
+    Ok(Visitor { stream, version, greeting, is_early, seat, stranger })
 }
 
 async fn refuse<T>(
@@ -177,7 +178,7 @@ async fn refuse<T>(
     answer: Greeting,
     objection: Objection,
 ) -> Result<T, Fault> {
-    send_objection(stream, answer, objection, &[]).await?;
+    send_objection(stream, answer, objection).await?;
     Err(Fault::TurnedAway(objection))
 }
 
@@ -186,11 +187,8 @@ async fn send_objection(
     mut stream: impl Duplex,
     answer: Greeting,
     objection: Objection,
-    offer: &[u8],
 ) -> Result<(), Fault> {
-    let answer = Greeting { verdict: Some(objection), ..answer };
-    stream.write_all(&[&answer.encode(), offer].concat()).await.map_err(Fault::of_io)?;
-    stream.flush().await.map_err(Fault::of_io)?;
+    Greeting { verdict: Some(objection), ..answer }.write(&mut stream).await?;
     close_gracefully(stream).await;
     Ok(())
 }
@@ -211,7 +209,7 @@ async fn close_gracefully(mut stream: impl Duplex) {
 }
 
 async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketAddr) {
-    let Visitor { stream, version, greeting, seat, stranger: _stranger } = visitor;
+    let Visitor { stream, version, greeting, is_early, seat, stranger: _stranger } = visitor;
     let id = greeting.sender.id;
     let purpose = greeting.purpose;
     let limit = shared.limits.max_frame;
@@ -245,7 +243,7 @@ async fn serve_admitted(shared: &TransportState, visitor: Visitor, from: SocketA
     let ended = tokio::select! {
         biased;
         () = seat.lost() => Fault::Replaced,
-        fault = disowned(shared, id, greeting.sender.directory) => fault,
+        fault = disowned(shared, id, greeting.sender.directory, is_early) => fault,
         fault = heard => fault,
     };
 

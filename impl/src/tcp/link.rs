@@ -8,12 +8,12 @@ use tokio::time::timeout;
 
 use super::dialer::{Attempts, Dialed};
 use super::fault::Fault;
-use super::founding;
+use super::founding::{self, SHOWS_BELONGING};
 use super::greeting::{Greeting, Objection, Purpose};
 use super::identity::Incarnation;
 use super::peer::Peer;
 use super::peer_process::Vacancy;
-use super::peer_verification::take_answer;
+use super::peer_verification::{is_early, take_answer};
 use super::shared::{Stream, TransportState};
 use super::tls::Security;
 use crate::peers::DirectoryId;
@@ -25,6 +25,8 @@ pub(crate) struct PeerConnection {
     /// The current life of the other node.
     pub(crate) incarnation: Incarnation,
     pub(crate) directory: Option<DirectoryId>,
+    /// See [`is_early`].
+    pub(crate) is_early: bool,
 }
 
 /// Connects to the peer at the first of its addresses where it answers. A failure has the reason that the
@@ -142,22 +144,19 @@ async fn greet(
     };
 
     let greeting = shared.greeting(to, purpose);
-    let answer = exchange(&greeting, &mut stream).await?;
-    if answer.verdict == Some(Objection::OtherFounders)
-        && founding::takes_offer(shared, &answer.sender, &mut stream).await?
-    {
-        return Err(Fault::TurnedAway(Objection::Founding));
+    let mut answer = exchange(&greeting, &mut stream).await?;
+    let mut shown = None;
+    if answer.verdict.is_none() && answer.judge(&shared.me).is_ok_and(|it| it >= SHOWS_BELONGING) {
+        shown = Some(founding::exchange(shared, &mut stream).await?);
+        answer = Greeting::read(&mut stream).await?;
     }
 
-    let version = take_answer(shared, &greeting, &answer).await;
-    if version == Err(Fault::Refused(Objection::Founding)) {
-        founding::tell_begun(shared, &mut stream).await;
-    }
     Ok(PeerConnection {
+        version: take_answer(shared, &greeting, &answer, shown).await?,
         stream,
-        version: version?,
         incarnation: answer.sender.incarnation,
         directory: answer.sender.directory,
+        is_early: is_early(shared, shown),
     })
 }
 

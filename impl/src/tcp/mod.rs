@@ -21,6 +21,7 @@
 //!   whose disk was emptied has forgotten its votes. See [`Register`](crate::disk::Register).
 //! * **A new cluster begins once all founders have confirmed each other.** Until then the handshake
 //!   refuses every connection, and the log names the missing founders.
+//! * **One directory, one cluster.** The handshake shows each side's [`FoundingId`](crate::FoundingId), and refuses another one.
 //! * **Addresses.** After the handshake, a node names its own address and the addresses of its members. So
 //!   a node can answer every node that it can hear, and finds a member that has moved.
 //! * **Hostile bytes** only end the connection on which they arrive. Memory grows with the received
@@ -75,6 +76,7 @@ mod wire_error;
 
 pub use crate::peers::addresses::Addresses;
 pub use fault::{Fault, SnapshotFault};
+pub use founding::InitError;
 pub use greeting::Objection;
 pub use identity::{BadClusterId, ClusterId, Identity, Incarnation, NoRandomness};
 pub use limits::NetLimits;

@@ -148,6 +148,10 @@ impl Peer {
 
         // The clock is read last, because it restarts before a connection is shown as ended.
         let lasted = lock(&self.outage_clock).elapsed();
+        if let Some(Fault::OtherFounding { .. }) = fault {
+            let kind = TroubleKind::OtherFounding;
+            return Some(LinkTrouble { sender, receiver, kind, lasted, fault });
+        }
         if !shared.failures.is_lasting(lasted) || shared.book.is_outsider(self.id) {
             return None;
         }
@@ -201,6 +205,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
     loop {
         let since = Instant::now();
         let mut lasted = Duration::ZERO;
+        let belonging = shared.register.belonging();
         let fault = match link::open(shared, peer, Purpose::Messages).await {
             Ok(link) => {
                 // A restart explains why the last connection has ended, and may have cured a full disk.
@@ -226,8 +231,10 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
         }
         // The next attempt shows whether the peer is gone, so the connection's time counts as a pause.
         let pause = backoff.wait().saturating_sub(lasted);
-        if !pause.is_zero() {
-            tokio::time::sleep(pause).await;
+        // The peer should hear at once that the founding has come further.
+        let has_news = shared.book.wait_until(|book| book.register().belonging() != belonging);
+        if !pause.is_zero() && tokio::time::timeout(pause, has_news).await.is_ok() {
+            backoff.reset();
         }
     }
 }
@@ -242,7 +249,7 @@ async fn use_connection(shared: &TransportState, peer: &Peer, link: PeerConnecti
     );
 
     let span = info_span!("connection", direction = "out", node = %shared.me.id, peer = %peer.id);
-    let disowned = disowned(shared, peer.id, link.directory);
+    let disowned = disowned(shared, peer.id, link.directory, link.is_early);
     let introducer = Some(Introducer::default());
     let packets = send_queued(shared, peer, link, &peer.packets, codec::encode_in, introducer);
     let both = async {
@@ -275,7 +282,8 @@ impl Outage {
     /// Shows and logs why there is still no connection.
     fn go_on(&mut self, shared: &TransportState, peer: &Peer, fault: &Fault) {
         // The program's list may name a removed node for good.
-        let is_needed = !shared.book.is_outsider(peer.id);
+        let is_needed =
+            !shared.book.is_outsider(peer.id) || matches!(fault, Fault::OtherFounding { .. });
         if !is_needed || fault.is_not_yet() {
             peer.restart_outage_clock();
         }

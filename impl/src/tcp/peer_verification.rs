@@ -14,7 +14,7 @@ use super::link;
 use super::shared::TransportState;
 use super::status::LinkState;
 use crate::peers::admission::{AdmissionEvent, AtAddress, Claimant, Rejection, Ruling};
-use crate::peers::founding::FoundingEvent;
+use crate::peers::founding::{Belonging, FoundingEvent};
 use crate::peers::introduction::Introduction;
 use crate::peers::register::NotNoted;
 use crate::peers::{AddressBook, DirectoryId, Register};
@@ -36,6 +36,7 @@ impl From<Objection> for VerificationFailure {
 impl Rejection {
     fn objection(self) -> Objection {
         match self {
+            Rejection::OtherFounding => Objection::OtherFounding,
             Rejection::OtherFounders => Objection::OtherFounders,
             Rejection::OtherDirectory => Objection::OtherDirectory,
             Rejection::NotMet => Objection::NotMet,
@@ -65,11 +66,6 @@ pub(crate) trait Greeter: Sync {
     fn probe(&self, _: NodeId) -> impl Future<Output = Option<u64>> + Send {
         async { None }
     }
-
-    /// Whether this node still waits for founders.
-    fn is_founding(&self) -> bool {
-        !self.book().register().missing_founders().is_empty()
-    }
 }
 
 impl Greeter for TransportState {
@@ -98,11 +94,13 @@ impl Greeter for TransportState {
     }
 }
 
-/// Ends the handshake of the caller that has sent `greeting`. Returns the version of the protocol.
+/// Ends the handshake of the caller that has sent `greeting`. Returns the version of the protocol. A peer of
+/// release 17 has `shown` nothing.
 pub(crate) async fn take_answer(
     own: &impl Greeter,
     greeting: &Greeting,
     answer: &Greeting,
+    shown: Option<Belonging>,
 ) -> Result<u8, Fault> {
     // With these reasons, the answer's identity counts. This node saves it before it ends the attempt.
     let rejection = match answer.verdict {
@@ -112,6 +110,9 @@ pub(crate) async fn take_answer(
         Some(Objection::SameNode) if answer.sender.id != greeting.sender.id => {
             Some(Rejection::Twin)
         }
+        Some(Objection::OtherFounding) if let Some(shown) = shown => {
+            return Err(other_founding(own.book(), shown));
+        }
         Some(objection) => return Err(Fault::Refused(objection)),
     };
 
@@ -120,9 +121,10 @@ pub(crate) async fn take_answer(
         return Err(Fault::TurnedAway(Objection::WrongNode));
     }
 
-    let peer = claimant(own.book(), &answer.sender);
+    let peer = claimant(own.book(), &answer.sender, shown).map_err(Fault::TurnedAway)?;
     let has_moved = own.book().has_moved();
     match ruling_on(own, AdmissionEvent::Answered { peer, rejection, has_moved }).await? {
+        Ruling::Reject(Rejection::OtherFounding) => Err(other_founding(own.book(), peer.belonging)),
         Ruling::Reject(it) if Some(it) == rejection => Err(Fault::Refused(it.objection())),
         Ruling::Reject(it) => Err(Fault::TurnedAway(it.objection())),
         _ => Ok(version),
@@ -130,14 +132,22 @@ pub(crate) async fn take_answer(
 }
 
 /// Meets a caller that has proved its id.
-pub(crate) async fn meet(own: &impl Greeter, caller: &Identity) -> Result<(), VerificationFailure> {
-    let peer = claimant(own.book(), caller);
+pub(crate) async fn meet(
+    own: &impl Greeter,
+    caller: &Identity,
+    shown: Option<Belonging>,
+) -> Result<(), VerificationFailure> {
+    let peer = claimant(own.book(), caller, shown)?;
     let must_answer_first = own.book().must_answer_first(peer.id, peer.directory);
     let mut at = AtAddress { must_answer_first, linked: own.linked(peer.id), probed: None };
 
     loop {
         match ruling_on(own, AdmissionEvent::Called(peer, at)).await {
             Ok(Ruling::Probe) => at.probed = Some(own.probe(peer.id).await),
+            Ok(Ruling::Reject(Rejection::OtherFounding)) => {
+                let fault = other_founding(own.book(), peer.belonging);
+                return Err(VerificationFailure { objection: Objection::OtherFounding, fault });
+            }
             Ok(Ruling::Reject(rejection)) => return Err(rejection.objection().into()),
             Ok(_) => return Ok(()),
             Err(fault) => {
@@ -147,15 +157,8 @@ pub(crate) async fn meet(own: &impl Greeter, caller: &Identity) -> Result<(), Ve
     }
 }
 
-/// A caller that was refused with [`Objection::Founding`] says that the cluster has begun with these directories.
-pub(crate) async fn take_begun(
-    own: &impl Greeter,
-    caller: &Identity,
-    directories: &[Option<DirectoryId>],
-) -> Result<(), Fault> {
-    let caller = claimant(own.book(), caller);
-    ruling_on(own, AdmissionEvent::Begun(caller, directories)).await?;
-    Ok(())
+fn other_founding(book: &AddressBook, other: Belonging) -> Fault {
+    Fault::OtherFounding { own: book.register().belonging().id(), other: other.id() }
 }
 
 /// Takes in a verified peer's introduction. After an error, the connection must end.
@@ -170,22 +173,41 @@ pub(crate) async fn take_introduction(
     Ok(())
 }
 
-/// Waits until the connections with this peer must end.
+/// Whether both sides of a handshake have yet to join a cluster. They may join different ones.
+pub(crate) fn is_early(shared: &TransportState, shown: Option<Belonging>) -> bool {
+    shown == Some(Belonging::Joining) && shared.register.belonging() == Belonging::Joining
+}
+
+/// Waits until a connection with this peer must end. An early one needs a new handshake once this node has joined.
 pub(crate) async fn disowned(
     shared: &TransportState,
     id: NodeId,
     directory: Option<DirectoryId>,
+    is_early: bool,
 ) -> Fault {
-    shared.book.wait_until(|book| book.disowns(id, directory).is_some()).await;
+    let has_joined = || is_early && shared.register.belonging() != Belonging::Joining;
+    shared.book.wait_until(|book| book.disowns(id, directory).is_some() || has_joined()).await;
     match shared.book.disowns(id, directory) {
         Some(rejection) => Fault::TurnedAway(rejection.objection()),
         None => Fault::Closed,
     }
 }
 
-fn claimant(book: &AddressBook, peer: &Identity) -> Claimant {
+/// Refuses a peer of release 17, unless this node's cluster may still have such members.
+fn claimant(
+    book: &AddressBook,
+    peer: &Identity,
+    shown: Option<Belonging>,
+) -> Result<Claimant, Objection> {
+    let belonging = match (shown, book.register().belonging()) {
+        (Some(shown), _) => shown,
+        (None, Belonging::Joining | Belonging::Member(None)) => Belonging::Member(None),
+        (None, _) => return Err(Objection::Version),
+    };
+
     let Identity { id, directory, founders, incarnation, .. } = *peer;
-    Claimant { id, directory, founders, process: incarnation.0, has_room: book.has_room_for(id) }
+    let has_room = book.has_room_for(id);
+    Ok(Claimant { id, directory, founders, belonging, process: incarnation.0, has_room })
 }
 
 /// The ruling on this event, once the register has on its disk what the event requires.
@@ -195,23 +217,11 @@ async fn ruling_on(own: &impl Greeter, event: AdmissionEvent<'_>) -> Result<Ruli
         let Ruling::Record(change) = ruling else { return Ok(ruling) };
 
         let is_saved = own.note(move |register| register.step(change)).await?;
-        if is_saved {
-            report_saved(own.book().me(), change);
-        }
-    }
-}
-
-fn report_saved(node: NodeId, change: FoundingEvent) {
-    match change {
-        FoundingEvent::Met(peer, directory) => {
+        if is_saved && let FoundingEvent::Met(peer, directory) = change {
+            let node = own.book().me();
             let directory = directory.map(tracing::field::display);
             tracing::info!(%node, %peer, directory, "verified this peer for the first time, and saved its directory");
         }
-        // Only the last confirmation changes the file.
-        FoundingEvent::Confirmed(..) => {
-            tracing::info!(%node, "all founders have confirmed this node, and it now takes part in the cluster");
-        }
-        FoundingEvent::Adopted(..) | FoundingEvent::Offered(..) | FoundingEvent::Choice(_) => {}
     }
 }
 

@@ -69,10 +69,9 @@ pub(crate) struct TransportState {
 }
 
 impl TransportState {
-    /// This node's side of a handshake. Its fingerprint changes if it borrows its first state.
+    /// This node's side of a handshake.
     pub(crate) fn greeting(&self, to: NodeId, purpose: Purpose) -> Greeting {
-        let me = Identity { founders: self.register.founders(), ..self.me.clone() };
-        Greeting::new(&me, to, purpose)
+        Greeting::new(&self.me, to, purpose)
     }
 
     pub(crate) fn channel_to(&self, receiver: NodeId, purpose: Purpose) -> Channel {

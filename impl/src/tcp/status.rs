@@ -27,9 +27,11 @@ pub struct TransportStatus {
     pub inbox: usize,
     /// The bytes of these packets.
     pub inbox_bytes: usize,
-    /// The founders that have not confirmed this node. While there are any, the new cluster has not
+    /// The founders for which this node waits. While there are any, the new cluster has not
     /// begun for this node. `peers` says why each of them is missing.
     pub missing_founders: BTreeSet<NodeId>,
+    /// Whether the node has begun with [`Begin::Wait`](crate::Begin::Wait), and no cluster was founded yet.
+    pub waits_for_init: bool,
     /// The snapshots that are being received, by sender.
     pub receiving: BTreeMap<NodeId, Moved>,
     /// How many connections were refused in the handshake. Nodes that were [not met

@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, broadcast};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::failures::Failures;
-use super::founding;
+use super::founding::{self, InitError};
 use super::frame_budget::FrameBudget;
 use super::greeting::Purpose;
 use super::half_open::HalfOpen;
@@ -32,6 +32,7 @@ use super::tls::{Security, TlsError};
 use super::trouble::LinkTrouble;
 use super::{incoming, introductions};
 use crate::peers::addresses::Addresses;
+use crate::peers::founding::FoundingId;
 use crate::peers::{AddressBook, Register};
 use crate::runtime::limits::LimitsError;
 use crate::runtime::lock::lock;
@@ -228,6 +229,17 @@ impl TcpTransport {
         self.shared.book.import(id, address);
     }
 
+    /// Founds the cluster whose founders have begun with [`Begin::Wait`](crate::Begin::Wait). Call it once, at any
+    /// founder. All founders must answer within ten seconds, and none may belong to a cluster.
+    ///
+    /// **Call this on an operator's word, and never because a node waits.** Its disk may be missing.
+    ///
+    /// # Errors
+    /// [`InitError`] says why no cluster was founded.
+    pub async fn init(&self) -> Result<FoundingId, InitError> {
+        founding::init(&self.shared).await
+    }
+
     /// The current status.
     #[must_use]
     pub fn status(&self) -> TransportStatus {
@@ -245,6 +257,7 @@ impl TcpTransport {
             inbox: inbox.items(),
             inbox_bytes: inbox.bytes(),
             missing_founders: self.shared.register.missing_founders(),
+            waits_for_init: self.shared.register.waits_for_init(),
             turned_away,
             last_turned_away,
         }
@@ -430,7 +443,7 @@ async fn chores(shared: &Arc<TransportState>) {
             super::expiry::warn_of_expiry(shared.me.id, tls.clone()).await;
         }
     };
-    let missing = founding::warn_of_missing(Arc::clone(shared));
+    let missing = founding::warn_while_founding(Arc::clone(shared));
     let history = introductions::keep_saving_history(shared);
     tokio::join!(introductions::keep_saving(Arc::clone(shared)), history, missing, expiry);
 }

@@ -31,6 +31,8 @@ pub enum TroubleKind {
     Breaks,
     /// The transfer of a snapshot fails again and again.
     SnapshotFails,
+    /// The receiver belongs to another founding, although the sender has its address. Two clusters run under one name.
+    OtherFounding,
 }
 
 impl LinkTrouble {
@@ -57,6 +59,9 @@ impl LinkTrouble {
         let LinkTrouble { sender, receiver, .. } = self;
         match (self.kind, &self.fault) {
             (_, None | Some(Fault::Unreadable(_))) => write!(f, "Look at the log of node {sender}"),
+            (TroubleKind::OtherFounding, _) => {
+                write!(f, "Clients may see different data at the two nodes")
+            }
             (TroubleKind::Stalls, _) | (TroubleKind::SnapshotFails, Some(Fault::Silent)) => {
                 write!(
                     f,
@@ -77,6 +82,7 @@ impl fmt::Display for LinkTrouble {
         let LinkTrouble { sender, receiver, .. } = self;
         let (subject, problem) = match self.kind {
             TroubleKind::NoConnection => ("link", "has been down"),
+            TroubleKind::OtherFounding => ("link", "has led to another cluster"),
             TroubleKind::Stalls => ("link", "has kept stalling"),
             TroubleKind::Breaks => ("link", "has kept failing"),
             TroubleKind::SnapshotFails => ("transfer of a snapshot", "has kept failing"),

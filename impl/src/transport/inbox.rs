@@ -183,6 +183,15 @@ impl<T> Inbox<T> {
         self.items.recv().await.map(|(item, _place)| item)
     }
 
+    /// Like [`recv`](Self::recv), for an item that should go on to `next`. Also ends when that inbox is dropped.
+    pub(super) async fn recv_for(&mut self, next: &InboxSender<T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = next.items.closed() => None,
+            item = self.recv() => item,
+        }
+    }
+
     /// Returns the oldest item, or `None` if the inbox is empty.
     pub fn try_recv(&mut self) -> Option<T> {
         self.items.try_recv().ok().map(|(item, _place)| item)

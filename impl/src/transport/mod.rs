@@ -2,6 +2,7 @@
 
 pub mod conformance;
 pub(crate) mod forward;
+pub(crate) mod founding;
 pub(crate) mod inbox;
 
 use std::pin::Pin;

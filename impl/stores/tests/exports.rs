@@ -53,7 +53,7 @@ async fn an_export_under_load_founds_a_cluster_whose_later_members_get_all_of_it
         founded.push(new.open_with(id, builder(id).found_from_export(file)).await);
     }
     let base = founded[0].0.handle().status().await.expect("the node runs").base;
-    assert_eq!(base.index.0, last.index.0 + 1_000_000_000_000);
+    assert!(base.index.0 > last.index.0 + 1_000_000_000_000);
     propose(&founded[0].0, "new").await;
     add(&founded[0].0, &founded[2].0).await;
     let expected: Vec<_> = (0..count).map(|it| it.to_string()).chain(["new".to_owned()]).collect();
@@ -266,7 +266,7 @@ async fn an_older_state_never_replaces_an_export_and_a_newer_one_does() {
     let (_place, empty) = scripted(vec![sound(), sound()]).await;
     read(&empty).await;
     let error = empty.handle().export(ReadLevel::Stale, &file).await.expect_err("it is empty");
-    assert!(error.to_string().contains("Keep the file"), "{error}");
+    assert!(error.to_string().contains("may be the only copy"), "{error}");
     assert_eq!(fs::read(&file).expect("it exists"), saved);
 
     fs::write(&file, &saved[..saved.len() - 1]).expect("there is room");
@@ -307,4 +307,47 @@ async fn an_export_removes_dead_parts_and_neither_a_live_one_nor_another_file() 
     assert!(error.to_string().contains("Keep the file"), "{error}");
     assert_eq!(fs::read(backups.path("export")).expect("it exists"), newer);
     assert_eq!(files(&backups), foreign.len() + 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_has_begun_again_keeps_the_export_of_the_lost_one() {
+    let (old, new) = (exported("the only copy").await, Place::new("old", 1));
+    let file = old.path("export");
+    let saved = fs::read(&file).expect("it exists");
+
+    let (node, _) = new.open(1).await;
+    for _ in 0..30 {
+        propose(&node, "new").await;
+    }
+    let error = node.handle().export(ReadLevel::Stale, &file).await.expect_err("it is another's");
+    let own = node.handle().founding().expect("the cluster has begun");
+    assert!(
+        error.to_string().contains(&format!("this node belongs to the founding {own}")),
+        "{error}"
+    );
+    assert_eq!(fs::read(&file).expect("it exists"), saved);
+
+    fs::rename(&file, old.path("kept")).expect("it exists");
+    for _ in 0..2 {
+        node.handle().export(ReadLevel::Stale, &file).await.expect("the file is its own");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_member_of_a_restored_cluster_replaces_its_source_but_no_later_export() {
+    let (old, new) = (Place::new("old", 1), Place::new("new", 1));
+    let (node, _) = old.open(1).await;
+    for name in ["earlier", "source", "later"] {
+        propose(&node, name).await;
+        node.handle().export(ReadLevel::Stale, old.path(name)).await.expect("there is room");
+    }
+
+    let founder = new.open_with(1, builder(1).found_from_export(old.path("source"))).await;
+    let joined = new.open(2).await;
+    add(&founder.0, &joined.0).await;
+    let export = async |name| joined.0.handle().export(ReadLevel::Stale, old.path(name)).await;
+    export("earlier").await.expect("the cluster continues it");
+    export("source").await.expect("the cluster continues it");
+    let error = export("later").await.expect_err("only that file has the last note");
+    assert!(error.to_string().contains("Keep the file"), "{error}");
 }

@@ -191,7 +191,7 @@ async fn the_store_of_a_stopped_node_founds_a_cluster_only_on_request() {
     let node = new.try_open((1, builder(1).found_from_machine()), old.store(1)).await;
     let (node, second) = (node.expect("the store is taken over"), new.open(2).await);
     let base = node.handle().status().await.expect("the node runs").base;
-    assert_eq!(base.index.0, last.0 + 1_000_000_000_000);
+    assert!(base.index.0 > last.0 + 1_000_000_000_000);
     add(&node, &second.0).await;
     assert_eq!(notes(&second).await, ["old"]);
 }

@@ -1,5 +1,6 @@
 //! Nodes with a durable state machine in SQLite or redb: crashes, exports, and the stores of releases.
 
+mod adoption;
 mod durable;
 mod exports;
 mod first_state;

@@ -3,6 +3,7 @@
 use std::assert_matches;
 use std::fs;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate::disk::{DiskOptions, DiskStorage};
 use quorate::memory::Network;
@@ -13,7 +14,7 @@ use quorate::{NodeError, NodeId, ReadLevel, RunningNode, Site, StartError};
 use quorate_spec::Configuration;
 
 use crate::first_state::Place;
-use crate::rig::{builder, eventually, eventually_async, site};
+use crate::rig::{builder, eventually, eventually_async, site, soon};
 use crate::text_store::TextStore;
 
 struct Founders {
@@ -161,23 +162,65 @@ async fn a_founder_that_is_created_a_second_time_takes_no_part() {
     let emptied = founders.start(options(3), &blank()).await.expect("it was created");
 
     append(&nodes).await;
-    let has_heard = async || emptied.handle().status().await.ok().filter(|it| it.dropped > 5);
-    let status = eventually_async("the node drops the leader's packets", has_heard).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let status = emptied.handle().status().await.expect("the node runs");
+    assert_eq!(emptied.handle().founding(), None);
     assert_eq!((status.term.0, status.voted_for, status.last.index.0), (0, None, 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founders_agree_on_the_data_of_their_majority_through_letters() {
+async fn founders_compare_their_states_through_letters() {
     for machine in [TextStore::plain, TextStore::with] {
-        for texts in [["older and longer", "today", "today"], ["today"; 3]] {
-            let founders = Founders::new(true);
-            let machines = texts.map(machine);
-            append(&founders.found(&machines).await).await;
-            for machine in &machines {
-                assert_eq!(machine.file().text.trim_end_matches('+'), "today");
-            }
+        let founders = Founders::new(true);
+        let nodes = founders.found(&["today"; 3].map(machine)).await;
+        append(&nodes).await;
+        let id = nodes[0].handle().founding();
+        assert!(id.is_some() && nodes.iter().all(|it| it.handle().founding() == id));
+
+        let founders = Founders::new(true);
+        let nodes = founders.found(&["older", "today", "today"].map(machine)).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        for node in nodes.iter().map(RunningNode::handle) {
+            assert_eq!((node.founding(), node.view().leader), (None, None));
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_cluster_gets_a_new_node_but_no_member_of_the_first() {
+    let founders = Founders::new(true);
+    let first = [blank(), blank(), blank()];
+    let nodes = founders.found(&first).await;
+    append(&nodes).await;
+    let text = first[1].file().text.clone();
+
+    let start = async |id, members: &[u64], machine: &TextStore| {
+        let members = Configuration::of(members.iter().copied().map(NodeId));
+        let options = DiskOptions::new(7, NodeId(id), members);
+        let directory = founders.place.path(id);
+        let creator = builder(id);
+        creator
+            .create_directory(directory, options.clone(), machine.clone())
+            .await
+            .expect("it is new");
+        founders.start(options, machine).await.expect("the node starts")
+    };
+    let second = [start(4, &[4], &blank()).await];
+    for _ in 0..5 {
+        append(&second).await;
+    }
+    let joined = blank();
+    let new = start(5, &[], &joined).await;
+
+    let add = second[0].handle().change_members([NodeId(4)], [2, 5].map(NodeId));
+    soon("the learners are added", add).await.expect("a learner need not answer");
+    eventually("the new node has the data", || (joined.file().text.len() >= 5).then_some(())).await;
+    assert_eq!(new.handle().founding(), second[0].handle().founding());
+
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    let status = nodes[1].handle().status().await.expect("the node runs");
+    assert!(!status.configuration.is_member(NodeId(4)) && status.leader != Some(NodeId(4)));
+    assert_eq!(first[1].file().text, text);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

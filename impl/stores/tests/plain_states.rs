@@ -6,7 +6,7 @@ use quorate::{Limits, NodeId, TcpNode};
 
 use crate::first_state::{Place, add, read, refuse_each_other};
 use crate::rig::{Journal, builder, eventually_async, propose};
-use crate::text_store::{Failure, Header, TextStore, agree_on, open_all, saved};
+use crate::text_store::{Failure, Header, TextStore, agree_on, open_all};
 
 async fn base(node: &TcpNode) -> u64 {
     node.handle().status().await.expect("the node runs").base.index.0
@@ -31,47 +31,11 @@ async fn a_salvaged_state_survives_a_restart_with_or_without_found_from_machine(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founders_in_memory_begin_with_the_data_of_their_majority_although_their_bytes_vary() {
-    for (texts, text) in [(["", "", ""], ""), (["today", "older and longer", "today"], "today")] {
+async fn founders_in_memory_begin_with_their_equal_data_although_their_bytes_vary() {
+    for text in ["", "today"] {
         let place = Place::new("shop", 3);
-        agree_on(&format!("{text}+"), &place, &texts.map(TextStore::plain)).await;
+        agree_on(&format!("{text}+"), &place, &[text; 3].map(TextStore::plain)).await;
         agree_on(&format!("{text}++"), &place, &["", "", "seed"].map(TextStore::plain)).await;
-        assert!(text.is_empty() || saved(&place, 2).await.as_deref() == Some(texts[1]));
-    }
-}
-
-/// A crash may come after the note in the register, and before the peer's snapshot is durable.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_outvoted_founder_never_continues_with_its_own_snapshot() {
-    for keeps_note in [true, false] {
-        let place = Place::new("shop", 3);
-        let stores = crate::text_store::outvoted(TextStore::plain);
-        let one = stores[0].open(&place, 1).await;
-        let register = place.path("1/register");
-        let copy = |from: &str, to: &str| {
-            fs::create_dir(place.path(to)).expect("there is room");
-            for file in fs::read_dir(place.path(from)).expect("it exists").flatten() {
-                fs::copy(file.path(), place.path(to).join(file.file_name()))
-                    .expect("there is room");
-            }
-        };
-        copy("1/states", "own");
-
-        stores[0].file().failure = keeps_note.then_some(Failure::HalfRestore);
-        let two = stores[1].open(&place, 2).await;
-        let three = stores[2].open(&place, 3).await;
-        if keeps_note {
-            crate::rig::soon("the node fails", one.handle().stopped()).await;
-        } else {
-            read(&one).await;
-        }
-        tokio::join!(one.shutdown(), two.shutdown(), three.shutdown());
-        let text = fs::read_to_string(register).expect("it exists");
-        assert_eq!(text.contains("borrowed"), keeps_note);
-
-        fs::remove_dir_all(place.path("1/states")).expect("the directory is closed");
-        copy("own", "1/states");
-        agree_on("longest+", &place, &[""; 3].map(TextStore::plain)).await;
     }
 }
 
@@ -117,12 +81,12 @@ async fn a_log_that_began_with_no_bytes_is_never_applied_to_other_data() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_an_earlier_release_stores_its_first_state_at_its_next_start() {
-    // A blank machine gets the directory that release 16 gave to each machine in memory.
+    // Apart from its origin, a blank machine gets the directory that release 16 gave to each machine in memory.
     let place = Place::new("shop", 1);
     let old = TextStore::plain("seed");
     old.file().is_blank = true;
     agree_on("seed+", &place, &[old]).await;
-    assert!(!place.path("1/origin").exists());
+    fs::remove_file(place.path("1/origin")).expect("it exists");
 
     let node = TextStore::plain("seed").open(&place, 1).await;
     eventually_async("the state is stored", async || (base(&node).await > 0).then_some(())).await;

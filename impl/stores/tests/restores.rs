@@ -150,9 +150,38 @@ async fn a_restored_cluster_repeats_no_term_and_no_index() {
     assert_above(restored(builder(1).found_from_machine()).await, last);
 
     // A second restore of the same file.
-    assert!(restored(builder(1).found_from_export(&file)).await.term > first.term);
+    let second = restored(builder(1).found_from_export(&file)).await;
+    assert!(second.term > first.term && second.index > first.index, "{second:?} after {first:?}");
     assert_above(restored(builder(1).found_from_export(&file).found_after(first)).await, first);
     assert_above(restored(builder(1).found_after(first)).await, first);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_founders_repeat_no_index_of_an_earlier_restore_of_the_same_export() {
+    let old = Place::new("old", 1);
+    let file = old.path("export");
+    let (node, _) = old.open(1).await;
+    propose(&node, "old").await;
+    export(&node, &file).await;
+
+    let mut handed_out = EntryId::ZERO;
+    for _ in 0..2 {
+        let place = Place::new("new", 3);
+        let mut nodes = Vec::new();
+        for id in [3, 2, 1] {
+            nodes.push(place.open_with(id, builder(id).found_from_export(&file)).await);
+        }
+        propose(&nodes[0].0, "new").await;
+        for node in &nodes {
+            assert_eq!(notes(node).await, ["old", "new"]);
+            let base = node.0.handle().status().await.expect("the node runs").base;
+            assert!(base.index > handed_out.index, "{base:?} after {handed_out:?}");
+        }
+
+        // The first founder is needed only for the beginning.
+        nodes.pop().expect("there are three").0.shutdown().await;
+        handed_out = write(&nodes[0].0).await;
+    }
 }
 
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]

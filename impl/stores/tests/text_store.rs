@@ -39,6 +39,7 @@ pub(crate) struct TextFile {
     pub(crate) header: Header,
     pub(crate) failure: Option<Failure>,
     pub(crate) is_canonical: bool,
+    pub(crate) lacks_digest: bool,
     /// The machine has no store. `committed` is then what the program puts into it at a start.
     pub(crate) is_plain: bool,
     pub(crate) is_blank: bool,
@@ -105,6 +106,12 @@ impl StateMachine for TextStore {
         move |out| passed.and_then(|()| out.write_all(bytes.as_bytes()))
     }
 
+    fn digest(&self) -> Option<impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static> {
+        let file = self.file();
+        let text = file.text.clone();
+        (!file.lacks_digest).then_some(move |out: &mut dyn Write| out.write_all(text.as_bytes()))
+    }
+
     fn is_blank(&self) -> bool {
         self.file().is_blank
     }
@@ -142,11 +149,18 @@ impl DurableState for TextStore {
     }
 }
 
-/// Three founders, of which the second and the third have equal snapshots.
-pub(crate) fn outvoted(machine: fn(&str) -> TextStore) -> [TextStore; 3] {
-    let stores = ["own", "longest", "longest"].map(machine);
-    stores.iter().for_each(|store| store.file().header = Header::Fixed(0));
-    stores
+/// Leaves this stopped founder as release 17 did, once it had agreed to the first state of the founder `other`.
+pub(crate) fn borrow_state(place: &Place, id: u64, other: u64) {
+    let register = |id: u64| place.path(id).join("register");
+    let read = |id| std::fs::read_to_string(register(id)).expect("it exists");
+    let state = read(other).lines().find(|it| it.starts_with("state ")).map(str::to_owned);
+
+    let head: Vec<_> = read(id).lines().take(2).map(str::to_owned).collect();
+    let state = state.expect("the other founder has a state");
+    let text = format!("{}\n{state}\nchoosing 1 1 15\nborrowed state\n", head.join("\n"));
+    let checksum = xxhash_rust::xxh3::xxh3_64(text.as_bytes());
+    std::fs::write(register(id), format!("{text}checksum {checksum:016x}\n"))
+        .expect("there is room");
 }
 
 pub(crate) async fn open_all(place: &Place, stores: &[TextStore]) -> Vec<TcpNode> {

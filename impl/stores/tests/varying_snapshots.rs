@@ -1,9 +1,9 @@
-//! Durable founders whose snapshots differ begin with one state, and save the others. A store that joins keeps
-//! no data of its own.
+//! Founders begin only with equal states, whatever the bytes of their snapshots. A store that joins keeps no data
+//! of its own.
 
 use crate::first_state::{Place, add, refuse_each_other};
-use crate::rig::{Journal, builder, eventually, metric, propose, soon};
-use crate::text_store::{Failure, Header, TextStore, agree_on, open_all, outvoted, saved};
+use crate::rig::{builder, eventually, metric, propose, soon};
+use crate::text_store::{Failure, Header, TextStore, agree_on, borrow_state, open_all, saved};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_whose_snapshots_have_the_time_or_their_id_found_a_cluster() {
@@ -21,36 +21,52 @@ async fn founders_whose_snapshots_have_the_time_or_their_id_found_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_state_of_the_majority_wins_and_each_other_one_is_saved() {
-    for texts in [["older and longer", "today", "today"], ["today", "", "today"], ["today"; 3]] {
-        let (place, stores) = (Place::new("shop", 3), texts.map(TextStore::with));
-        stores.iter().for_each(|store| store.file().header = Header::Fixed(0));
-        agree_on("today+", &place, &stores).await;
-        for (id, text) in (1..).zip(texts) {
-            assert_eq!(saved(&place, id).await.as_deref(), Some(text).filter(|it| *it != "today"));
-            let register =
-                std::fs::read_to_string(place.path(id).join("register")).expect("it exists");
-            assert!(!register.contains("choosing") && !register.contains("borrowed"), "{register}");
+async fn founders_with_different_data_begin_only_after_the_wrong_ones_are_corrected() {
+    let cases = [
+        &["balance=900", "balance=000"][..],
+        &["today", "older", "older and longer"],
+        &["today", "today", "older"],
+    ];
+    for machine in [TextStore::with, TextStore::plain] {
+        for texts in cases {
+            let place = Place::new("shop", texts.len() as u64);
+            let mut stores: Vec<_> = texts.iter().map(|it| machine(it)).collect();
+            let nodes = open_all(&place, &stores).await;
+            refuse_each_other(&nodes[0], &nodes[texts.len() - 1]).await;
+            for node in nodes {
+                node.shutdown().await;
+            }
+
+            for (id, text) in (1..).zip(texts).filter(|(_, text)| **text != texts[0]) {
+                assert_eq!(stores[id - 1].file().text, *text, "no data is lost");
+                std::fs::remove_dir_all(place.path(id)).expect("the directory is closed");
+                stores[id - 1] = machine(texts[0]);
+            }
+            agree_on(&format!("{}+", texts[0]), &place, &stores).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_data_of_the_majority_wins_although_no_two_snapshots_are_equal() {
-    let today = "today";
-    for texts in [vec![today, today, "older and longer"], vec!["old", today, today, "old", today]] {
-        let place = Place::new("shop", texts.len() as u64);
-        let stores: Vec<_> = texts.into_iter().map(TextStore::with).collect();
-        agree_on("today+", &place, &stores).await;
-    }
-}
+async fn without_a_digest_founders_need_equal_bytes_or_one_founds_alone() {
+    let stores = |header| {
+        let stores = ["same"; 2].map(TextStore::with);
+        for mut file in stores.iter().map(TextStore::file) {
+            (file.header, file.lacks_digest) = (header, true);
+        }
+        stores
+    };
+    agree_on("same+", &Place::new("shop", 2), &stores(Header::Fixed(0))).await;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_without_bytes_has_no_say() {
-    let place = Place::new("shop", 3);
-    let stores = ["", "", "data"].map(TextStore::with);
-    stores.iter().for_each(|store| store.file().header = Header::Lazy);
-    agree_on("data+", &place, &stores).await;
+    let place = Place::new("shop", 2);
+    let nodes = open_all(&place, &stores(Header::Time)).await;
+    refuse_each_other(&nodes[0], &nodes[1]).await;
+
+    let (place, stores) = (Place::new("shop", 1), stores(Header::Time));
+    let nodes = open_all(&place, &stores).await;
+    propose(&nodes[0], "+").await;
+    add(&nodes[0], &nodes[1]).await;
+    assert_eq!(stores[1].file().text, "same+");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -79,19 +95,26 @@ async fn a_store_that_joins_loses_its_stray_data_however_long_the_leader_takes_t
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founder_that_fails_at_any_step_of_the_replacement_loses_nothing() {
-    for failure in
-        [Failure::Snapshot, Failure::HalfRestore, Failure::BeforeCommit, Failure::AfterCommit]
+async fn a_founder_that_release_17_has_outvoted_loses_nothing_at_any_step_of_the_replacement() {
+    let failures =
+        [Failure::Snapshot, Failure::HalfRestore, Failure::BeforeCommit, Failure::AfterCommit];
+    let cases = failures.map(|it| (TextStore::with as fn(&str) -> TextStore, it));
+    for (machine, failure) in cases.into_iter().chain([(TextStore::plain as _, Failure::Snapshot)])
     {
         let place = Place::new("shop", 3);
-        let stores = outvoted(TextStore::with);
-        let one = stores[0].open(&place, 1).await;
+        let stores = ["own", "longest", "longest"].map(machine);
+        for (id, store) in (1..).zip(&stores) {
+            store.open(&place, id).await.shutdown().await;
+        }
+        borrow_state(&place, 1, 2);
+
         stores[0].file().failure = Some(failure);
-        let two = stores[1].open(&place, 2).await;
-        let three = stores[2].open(&place, 3).await;
-        let reason = soon("the node fails", one.handle().stopped()).await;
+        let nodes = open_all(&place, &stores).await;
+        let reason = soon("the node fails", nodes[0].handle().stopped()).await;
         assert!(reason.to_string().contains("planned"), "{reason}");
-        tokio::join!(one.shutdown(), two.shutdown(), three.shutdown());
+        for node in nodes {
+            node.shutdown().await;
+        }
         stores[0].file().failure = None;
         let refused =
             place.salvage(1).read(stores[0].clone()).await.expect_err("it lacks the state");
@@ -102,78 +125,20 @@ async fn a_founder_that_fails_at_any_step_of_the_replacement_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founder_keeps_its_data_until_all_have_come() {
-    for (third, chosen) in [("", "own+"), ("the longest", "longer+")] {
-        let (place, stores) =
-            (Place::new("shop", 3), ["own", "longer", third].map(TextStore::with));
-        let nodes = open_all(&place, &stores[..2]).await;
-        let has_met = || (nodes[1].network().status().turned_away > 2).then_some(());
-        eventually("two founders have compared their states", has_met).await;
-        nodes[0].handle().campaign().await.expect("a founder may ask at once");
-        for node in nodes {
-            node.shutdown().await;
-        }
-        assert_eq!(stores[0].file().committed, "own");
-        agree_on(chosen, &place, &stores).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founding_that_release_3_has_begun_is_completed() {
-    for begun in 1..=3 {
-        let (place, stores) = (Place::new("shop", 3), ["old"; 3].map(TextStore::with));
-        // Release 3 gave a durable machine the same directory as any other.
-        for id in 1..=begun {
-            let node = place.try_open((id, builder(id)), Journal::default()).await;
-            node.expect("the node opens").shutdown().await;
-        }
-        agree_on("old+", &place, &stores).await;
-        agree_on("old++", &place, &stores).await;
-    }
-}
-
-/// Release 4 treated all snapshots as canonical.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founders_that_have_refused_each_other_as_in_release_4_agree_after_a_restart() {
-    for canonical in [[true, true], [true, false], [false, true]] {
+async fn founders_that_name_their_machines_as_the_first_state_need_equal_data_too() {
+    for other in ["today", "older"] {
         let place = Place::new("shop", 2);
-        let stores = ["same"; 2].map(TextStore::with);
-        stores.iter().zip(canonical).for_each(|(store, it)| store.file().is_canonical = it);
-        let nodes = open_all(&place, &stores).await;
-        refuse_each_other(&nodes[0], &nodes[1]).await;
-        for (node, store) in nodes.into_iter().zip(&stores) {
-            node.shutdown().await;
-            store.file().is_canonical = false;
+        let open = async |id, text| {
+            let founder = (id, builder(id).found_from_machine());
+            place.try_open(founder, TextStore::with(text).reopened()).await.expect("the node opens")
+        };
+        let (one, two) = (open(1, "today").await, open(2, other).await);
+        if other == "today" {
+            propose(&two, "+").await
+        } else {
+            refuse_each_other(&one, &two).await
         }
-        agree_on("same+", &place, &stores).await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_majority_the_longer_state_does_not_win() {
-    for machine in [TextStore::with, TextStore::plain] {
-        let place = Place::new("shop", 2);
-        let stores = ["today", "older and longer"].map(machine);
-        let nodes = open_all(&place, &stores).await;
-        refuse_each_other(&nodes[0], &nodes[1]).await;
-        for node in nodes {
-            node.shutdown().await;
-        }
-
-        // The advice. The two snapshots still differ in their time.
-        std::fs::rename(place.path(2), place.path("kept")).expect("the directory is closed");
-        agree_on("today+", &place, &[stores[0].clone(), machine("today")]).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founders_that_name_their_machines_as_the_first_state_must_have_the_same_bytes() {
-    let place = Place::new("shop", 2);
-    let open = async |id| {
-        let founder = (id, builder(id).found_from_machine());
-        place.try_open(founder, TextStore::default()).await.expect("the node opens")
-    };
-    refuse_each_other(&open(1).await, &open(2).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -48,6 +48,11 @@ impl MemberWatch {
         self.agreement.confirmed.clone()
     }
 
+    /// Whether this node is the only founder, and waits for an operator's word. No transport keeps it from leading.
+    pub(super) fn waits_alone(&self) -> bool {
+        self.agreement.book.as_ref().is_some_and(|book| book.register().waits_alone())
+    }
+
     /// Whether this node was removed, or runs on an old copy of its directory.
     pub(super) fn is_shut_out(&self) -> bool {
         self.shown().is_removed() || self.shown().is_old_copy()

@@ -83,11 +83,7 @@ impl<H: NodeHost> Driver<H> {
 
     /// Starts an election, or returns why not.
     fn campaign(&mut self) -> Result<Option<Refusal>, StopReason> {
-        // While the founders choose their first state, no request for a vote could leave.
-        if self.lost_state.founders_choose() {
-            return Ok(None);
-        }
-        if self.snapshots.is_lost() {
+        if self.snapshots.is_lost() || self.members.waits_alone() {
             return Ok(Some(Refusal::CannotLead(self.node.id())));
         }
 

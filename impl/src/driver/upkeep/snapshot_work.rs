@@ -166,8 +166,6 @@ impl<H: NodeHost> Driver<H> {
         let log = self.node.log();
         let room = self.upkeep.room.as_ref();
         let length = self.upkeep.kept_log.length(&self.node, room);
-        // While the founders choose, they may yet reject this machine's state.
-        let is_choosing = self.lost_state.founders_choose();
 
         let facts = Facts {
             settings: SnapshotSettings {
@@ -179,7 +177,7 @@ impl<H: NodeHost> Driver<H> {
             },
             node: &self.node,
             now: self.event_time(),
-            applied: if is_choosing { Index::ZERO } else { self.clients.published.last_applied() },
+            applied: self.clients.published.last_applied(),
             needs_room: room.and_then(|it| it.due),
             is_full: room.is_some_and(|it| it.left == 0),
             is_long: &|| length.bound().is_some(),

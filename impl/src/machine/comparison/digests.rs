@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::Digest;
 use super::standing::StandingEvent;
 use crate::machine::StateMachine;
-use crate::machine::export::{self, ExportHead};
+use crate::machine::export;
 use crate::machine::sessions::Sessions;
 use crate::machine::thread::MachineThread;
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
@@ -106,7 +106,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             self.commit(last)?;
         }
 
-        let head = ExportHead { last, level: *self.machine.level().borrow() };
+        let head = self.machine.export_head(last);
         let goes_on = || {
             self.stalls.progress.advance();
             true

@@ -6,6 +6,7 @@ use quorate_spec::Index;
 use super::pieces::Piece;
 use super::{CommandName, SessionId};
 use crate::machine::level::ClusterLevel;
+use crate::peers::founding::FoundingId;
 use crate::storage::record::Payload;
 
 /// The meaning of a log entry.
@@ -27,6 +28,8 @@ pub(crate) enum LoggedRequest<'a> {
     FirstState(&'a [u8]),
     /// Take a step of the comparison of the replicas.
     Comparison(&'a [u8]),
+    /// Take this founding id, unless the cluster has one.
+    Founding(FoundingId),
 }
 
 const PLAIN: u8 = 0;
@@ -37,6 +40,7 @@ const PIECE: u8 = 4;
 const LAST_PIECE: u8 = 5;
 const RISE: u8 = 6;
 const COMPARISON: u8 = 7;
+const FOUNDING: u8 = 8;
 
 /// Ends a first state. Its last byte is the kind [`OPEN`], so earlier releases take the entry for a malformed one, and
 /// skip it. It therefore needs no level, which a transport without letters could not raise.
@@ -98,6 +102,11 @@ pub(crate) fn comparison(entry: &[u8]) -> Payload {
     with_trailer(entry.to_vec(), &[], COMPARISON)
 }
 
+/// Encodes the id that a cluster should adopt. It needs the library's level 3.
+pub(crate) fn founding(id: FoundingId) -> Payload {
+    with_trailer(Vec::new(), &[id.0.get()], FOUNDING)
+}
+
 /// The bytes that [`comparison`] has encoded. `None` for any other entry.
 pub(crate) fn comparison_in(entry: &[u8]) -> Option<&[u8]> {
     entry.strip_suffix(&[COMPARISON])
@@ -133,7 +142,7 @@ pub(crate) fn command_length(bytes: &[u8]) -> usize {
         Some(LoggedRequest::Piece(piece)) => piece.bytes.len(),
         Some(LoggedRequest::FirstState(state)) => state.len(),
         Some(LoggedRequest::Open | LoggedRequest::Close(_) | LoggedRequest::Rise(_)) => 0,
-        Some(LoggedRequest::Comparison(_)) => 0,
+        Some(LoggedRequest::Comparison(_) | LoggedRequest::Founding(_)) => 0,
         None => bytes.len(),
     }
 }
@@ -145,7 +154,7 @@ pub(crate) fn is_known(entry: &[u8]) -> bool {
         Some(LoggedRequest::Piece(piece)) if piece.is_last => piece.bytes,
         _ => entry,
     };
-    long.last().is_none_or(|kind| *kind <= COMPARISON)
+    long.last().is_none_or(|kind| *kind <= FOUNDING)
 }
 
 /// Decodes an entry. Returns `None` if the entry is malformed or of an unknown kind.
@@ -173,6 +182,7 @@ pub(crate) fn read(bytes: &[u8]) -> Option<LoggedRequest<'_>> {
         }
         RISE => Some(LoggedRequest::Rise(ClusterLevel::from_number(only_number(rest)?))),
         COMPARISON => Some(LoggedRequest::Comparison(rest)),
+        FOUNDING => FoundingId::from_number(only_number(rest)?).map(LoggedRequest::Founding),
         _ => None,
     }
 }
@@ -212,6 +222,13 @@ mod tests {
         assert_eq!(read(&entry), Some(LoggedRequest::FirstState(b"value")));
         assert_eq!(read(&first_state(b"")), Some(LoggedRequest::FirstState(b"")));
         assert_eq!(command_end(&entry), None, "it gets no stamp");
+    }
+
+    #[test]
+    fn the_bytes_of_a_founding_id_never_change() {
+        let id = FoundingId::of_old_cluster(5);
+        assert_eq!(*founding(id), *b"\x05\0\0\0\0\0\0\0\x08");
+        assert_eq!(read(&founding(id)), Some(LoggedRequest::Founding(id)));
     }
 
     #[test]

@@ -23,8 +23,8 @@ use tracing::info;
 
 use self::envelope::{LoggedRequest, read};
 pub(crate) use self::envelope::{
-    close, command_end, command_length, comparison, comparison_in, first_state, into_named,
-    is_known, named, open, piece, plain, rise,
+    close, command_end, command_length, comparison, comparison_in, first_state, founding,
+    into_named, is_known, named, open, piece, plain, rise,
 };
 use self::long_answers::LongAnswers;
 use self::pieces::{Pieces, UnfinishedCommands};
@@ -32,11 +32,13 @@ use self::table::{Admission, SessionTable};
 use crate::machine::checkpoint::StoreOwner;
 use crate::machine::comparison::standing::{SharedStanding, StandingEvent};
 use crate::machine::comparison::{Comparison, ComparisonEntry};
+use crate::machine::descent::Descent;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::replaced_state::ReplacedState;
 use crate::machine::typed::TypedParts;
 use crate::machine::{Command, Response, StateMachine};
+use crate::peers::Register;
 use crate::runtime::limits::SessionLimits;
 
 /// The id of a session: the index of the log entry that opened it. So every id is unique.
@@ -79,6 +81,8 @@ pub(crate) enum ApplyError {
     /// The typed machine cannot decode a command, or has panicked.
     #[error("{0}")]
     UnknownCommand(String),
+    #[error("{0}")]
+    Founding(String),
 }
 
 /// The user's state machine with its sessions.
@@ -94,6 +98,9 @@ pub(crate) struct Sessions<M> {
     unfinished: watch::Sender<UnfinishedCommands>,
     /// The owner that a durable machine's checkpoints name. `None` with a storage of your own.
     pub(super) owner: Option<StoreOwner>,
+    pub(crate) descent: Descent,
+    /// It has the founding id before the first entry, and gets one that the log brings.
+    pub(crate) register: Option<Register>,
     pub(super) replaced: Option<ReplacedState>,
     pub(crate) standing: Arc<SharedStanding>,
     /// No snapshot has the state before entry 1, so the next batch must bring one.
@@ -123,6 +130,8 @@ impl<M: StateMachine> Sessions<M> {
             known: ClusterLevel::known(u32::MAX),
             unfinished: watch::Sender::default(),
             owner: None,
+            descent: Descent::default(),
+            register: None,
             replaced: None,
             standing: Arc::default(),
             owes_snapshot: false,
@@ -138,6 +147,10 @@ impl<M: StateMachine> Sessions<M> {
     /// Refuses a durable store that names another owner, and names this one in each checkpoint.
     pub(crate) fn owned_by(self, owner: Option<StoreOwner>) -> Sessions<M> {
         Sessions { owner, ..self }
+    }
+
+    pub(crate) fn registered_in(self, register: Option<Register>) -> Sessions<M> {
+        Sessions { register, ..self }
     }
 
     pub(crate) fn saving_to(self, replaced: Option<ReplacedState>) -> Sessions<M> {
@@ -255,6 +268,10 @@ impl<M: StateMachine> Sessions<M> {
                         None => outcomes[place] = Err(ProposeError::Unreadable),
                     }
                 }
+                Some(LoggedRequest::Founding(id)) => {
+                    self.descent.id.get_or_insert(id);
+                    self.register_founding().map_err(ApplyError::Founding)?;
+                }
                 Some(LoggedRequest::Piece(piece)) => match self.pieces.add(id.index, piece) {
                     Ok(None) => {}
                     Ok(Some(whole)) => {
@@ -363,12 +380,14 @@ impl<M: StateMachine> Sessions<M> {
     /// Captures everything but the state machine.
     pub(super) fn capture(&self) -> impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + use<M> {
         let level = *self.level.borrow();
+        let descent = self.descent();
         let comparison = self.standing.now().comparison;
         let table = self.table.clone();
         let pieces = self.pieces.clone();
 
         move |out: &mut dyn Write| {
             level.write(out)?;
+            descent.write(out)?;
             comparison.write(out)?;
             table.write(out)?;
             pieces.write(out)
@@ -378,6 +397,7 @@ impl<M: StateMachine> Sessions<M> {
     /// Restores the sessions and the state machine from a snapshot.
     pub(crate) fn restore(&mut self, mut state: impl Read) -> io::Result<()> {
         self.restore_own(&mut state)?;
+        self.register_founding().map_err(io::Error::other)?;
         self.machine.restore(&mut state)
     }
 
@@ -385,6 +405,8 @@ impl<M: StateMachine> Sessions<M> {
     pub(super) fn restore_own(&mut self, state: &mut dyn Read) -> io::Result<()> {
         let (level, state) = ClusterLevel::read(state)?;
         self.raise(level).map_err(io::Error::other)?;
+        let (descent, state) = Descent::read(state)?;
+        self.descent = descent;
         let (comparison, mut state) = Comparison::read(state)?;
         self.standing.step(StandingEvent::Restored(comparison));
 

@@ -1,4 +1,4 @@
-//! Decides whether a node accepts a peer's directory and process. `founding.rs` has the rules for a new cluster.
+//! Decides whether a node accepts a peer's directory and process. `founding` has the rules for a new cluster.
 //!
 //! **The first meeting.** If a node's address is known, only a connection to that address counts. So a
 //! stranger that connects first cannot take the id. Both nodes of a pair connect to each other. A node that
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use quorate_spec::{Index, NodeId};
 
 use super::{Admission, Notice, Ruling};
-use crate::peers::founding::{DirectoryMatch, FoundingEvent, PeerRecords};
+use crate::peers::founding::{Belonging, DirectoryMatch, FoundingEvent, PeerRecords};
 use crate::peers::introduction::Introduction;
 use crate::peers::register::DirectoryId;
 use crate::runtime::safeguards::Safeguard;
@@ -33,6 +33,7 @@ pub(crate) struct Claimant {
     pub(crate) directory: Option<DirectoryId>,
     /// The fingerprint of its founders.
     pub(crate) founders: Option<NonZeroU16>,
+    pub(crate) belonging: Belonging,
     /// Differs from start to start.
     pub(crate) process: u64,
     /// False for a stranger, if the register has too many.
@@ -53,6 +54,7 @@ pub(crate) struct AtAddress {
 /// `tcp::Objection` explains each reason.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Rejection {
+    OtherFounding,
     OtherFounders,
     OtherDirectory,
     NotMet,
@@ -83,12 +85,6 @@ impl Admission {
             return ruling;
         }
 
-        // These answers show that the peer has saved this node's directory.
-        let confirms = matches!(rejection, None | Some(Rejection::Founding));
-        if confirms && self.records.missing.contains(&peer.id) {
-            return Ruling::Record(FoundingEvent::Confirmed(peer.id, peer.founders));
-        }
-
         // Only a process that has just moved gives way, so a twin cannot shut its original out.
         let is_new = has_moved && self.start.as_ref().is_none_or(|it| !it.lacks(self.reported));
         if rejection == Some(Rejection::Twin) && (is_new || self.history.is_old_copy) {
@@ -100,14 +96,19 @@ impl Admission {
         rejection.map(Ruling::Reject).or(self.waits_for_founders()).unwrap_or(Ruling::Accept)
     }
 
-    /// `None` if the register has this peer.
+    /// `None` if the register has this peer, and all that it shows.
     fn meet(&self, peer: Claimant, must_answer_first: bool) -> Option<Ruling> {
-        let Claimant { id, directory, founders, has_room, .. } = peer;
+        let Claimant { id, directory, founders, belonging, has_room, .. } = peer;
         let rejection = match self.disowns(id, directory) {
+            _ if self.records.excludes(belonging) => Rejection::OtherFounding,
             Some(rejection) => rejection,
             // The peer is not saved: once it is started with the right list, it will have a new directory.
             None if !self.records.fits(id, founders) => Rejection::OtherFounders,
-            None if self.records.met.contains_key(&id) => return None,
+            None if self.records.met.contains_key(&id) => {
+                let shown = FoundingEvent::Shown(id, belonging);
+                return (self.records.step(shown) != *self.records)
+                    .then_some(Ruling::Record(shown));
+            }
             None if self.knows_as_lost(id, directory).is_some() => Rejection::OtherDirectory,
             None if must_answer_first => Rejection::NotMet,
             None if !has_room => Rejection::Stranger,
@@ -117,49 +118,8 @@ impl Admission {
     }
 
     fn waits_for_founders(&self) -> Option<Ruling> {
-        let waits = !self.records.missing.is_empty() && Safeguard::WaitsForFounders.is_on();
+        let waits = self.records.is_founding() && Safeguard::WaitsForFounders.is_on();
         if waits { Some(Ruling::Reject(Rejection::Founding)) } else { None }
-    }
-
-    /// The founders' directories, in the order of their ids, once this founder has heard another one that takes part.
-    pub(in crate::peers) fn begun_with(&self) -> Option<Vec<Option<DirectoryId>>> {
-        let PeerRecords { founders, met, .. } = &*self.records;
-        let has_begun = founders.iter().any(|id| self.history.marks.contains_key(id));
-        if !has_begun || !Safeguard::TellsLateFounders.is_on() {
-            return None;
-        }
-
-        founders
-            .iter()
-            .map(|id| if *id == self.me { Some(self.directory) } else { met.get(id).copied() })
-            .collect()
-    }
-
-    /// Rule 4 of `founding.rs`.
-    pub(super) fn begun(&self, peer: Claimant, directories: &[Option<DirectoryId>]) -> Ruling {
-        let records = &*self.records;
-        let mut founders = records.founders.iter().copied().zip(directories.iter().copied());
-        let agrees = founders.clone().all(|(id, directory)| self.agrees_with(id, directory));
-        if !agrees || peer.founders != records.fingerprint(peer.id) {
-            return Ruling::Ignore;
-        }
-
-        match founders.find(|(id, _)| records.missing.contains(id)) {
-            Some((id, _)) if records.met.contains_key(&id) => {
-                Ruling::Record(FoundingEvent::Confirmed(id, records.fingerprint(id)))
-            }
-            Some((id, directory)) => Ruling::Record(FoundingEvent::Met(id, directory)),
-            None => Ruling::Accept,
-        }
-    }
-
-    /// Whether this node knows no other directory under this id.
-    fn agrees_with(&self, id: NodeId, directory: Option<DirectoryId>) -> bool {
-        if id == self.me {
-            directory == self.directory
-        } else {
-            self.records.judge(id, directory) != DirectoryMatch::Other
-        }
     }
 
     /// The linked process ran before this call. If it still answers afterwards, two processes run side by side.
@@ -207,7 +167,7 @@ impl Admission {
         said.nodes.keys().filter(|id| ![self.me, from].contains(id)).find_map(|id| {
             let directory = DirectoryId::new(*testimony.met.get(id)?);
             let is_news = self.records.judge(*id, directory) != DirectoryMatch::Same;
-            let is_future = !members.contains(id) && !self.records.founders.contains(id);
+            let is_future = !members.contains(id) && !self.records.plan.founders.contains(id);
             let mark = self.history.marks.get(id);
             let has_served = mark.is_some_and(|it| it.kept.length > Index::ZERO);
             if is_news && is_future && !has_served {

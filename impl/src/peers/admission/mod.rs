@@ -6,6 +6,7 @@
 //! | a node refuses | its evidence | file |
 //! |---|---|---|
 //! | all peers, while it founds a cluster | a founder has not confirmed it | `handshake.rs` |
+//! | a node of another cluster | it shows another founding id | `handshake.rs` |
 //! | an emptied disk | it or a member has met the id with another directory | `handshake.rs` |
 //! | a twin: a second process on a copy of a directory | the first process still answers | `handshake.rs` |
 //! | an old copy | the peer has started without a term, a vote or a committed entry that it had | `runs.rs` |
@@ -83,8 +84,6 @@ pub(crate) enum AdmissionEvent<'a> {
         rejection: Option<Rejection>,
         has_moved: bool,
     },
-    /// A caller that got [`Rejection::Founding`] says that the cluster has begun with these founders' directories.
-    Begun(Claimant, &'a [Option<DirectoryId>]),
     /// A peer's connection for packets begins.
     Connected {
         peer: NodeId,
@@ -163,7 +162,6 @@ impl Admission {
             AdmissionEvent::Introduced { peer, said, is_named } => {
                 return self.introduced(peer, said, is_named, notices);
             }
-            AdmissionEvent::Begun(peer, directories) => return self.begun(peer, directories),
             AdmissionEvent::Received(node, packet) => return self.received(node, packet, notices),
             AdmissionEvent::ReportIsDue(node) => return self.report(node, notices),
 

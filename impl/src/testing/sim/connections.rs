@@ -17,8 +17,8 @@ use crate::peers::register::NotNoted;
 use crate::peers::{AddressBook, Register};
 use crate::runtime::lock::lock;
 use crate::tcp::greeting::{Greeting, Purpose};
-use crate::tcp::peer_verification::{Greeter, meet, take_answer, take_begun, take_introduction};
-use crate::tcp::{ClusterId, Fault, Identity, Incarnation, Objection};
+use crate::tcp::peer_verification::{Greeter, meet, take_answer, take_introduction};
+use crate::tcp::{ClusterId, Fault, Identity, Incarnation};
 
 /// Where each server is, and which connections are open.
 #[derive(Default)]
@@ -61,10 +61,12 @@ impl SimConnections {
     #[cfg(test)]
     pub(super) fn start_emptied(&self, id: NodeId, listed: impl Iterator<Item = NodeId>) {
         const DIRECTORY: u64 = 99;
-        let register = Register::fresh(id, DIRECTORY, [].into());
+        let register = Register::fresh(id, DIRECTORY, Default::default());
         let texts = crate::peers::files::SavedTexts { register, ..Default::default() };
         let register = Register::open(id, DIRECTORY, texts, Box::new(|_, _| Ok(())));
-        let book = self.start(id, register.expect("the register is new"), listed);
+        let register = register.expect("the register is new");
+        register.follow_log(crate::peers::tests::empty_node(id).log());
+        let book = self.start(id, register, listed);
         book.set_members([].into());
         book.admit(crate::peers::admission::AdmissionEvent::Started(
             &crate::peers::tests::empty_node(id),
@@ -186,13 +188,10 @@ fn save(book: &AddressBook) {
 /// `None` if one side refuses.
 fn handshake(caller: &AddressBook, callee: &AddressBook, purpose: Purpose) -> Option<()> {
     let greeting = Greeting::new(&identity(caller), callee.me(), purpose);
-    let verdict = at_once(meet(callee, &greeting.sender)).err().map(|it| it.objection);
+    let [of_caller, of_callee] = [caller, callee].map(|it| Some(it.register().belonging()));
+    let verdict = at_once(meet(callee, &greeting.sender, of_caller)).err().map(|it| it.objection);
     let answer = Greeting { verdict, ..Greeting::new(&identity(callee), caller.me(), purpose) };
-    let taken = at_once(take_answer(caller, &greeting, &answer));
-    if taken == Err(Fault::Refused(Objection::Founding)) {
-        at_once(take_begun(callee, &greeting.sender, &caller.begun_with()?)).ok()?;
-    }
-    taken.ok().map(drop)
+    at_once(take_answer(caller, &greeting, &answer, of_callee)).ok().map(drop)
 }
 
 fn identity(book: &AddressBook) -> Identity {

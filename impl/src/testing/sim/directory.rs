@@ -10,7 +10,7 @@ use crate::disk::format::Format;
 use crate::disk::log_storage;
 use crate::disk::small_files::open_register;
 use crate::peers::addresses::Addresses;
-use crate::peers::founding::DirectoryMatch;
+use crate::peers::founding::{DirectoryMatch, FoundingEvent};
 use crate::peers::{AddressBook, DirectoryId, Register};
 
 const OWN: DirectoryIdentity = DirectoryIdentity { cluster: 1, node: NodeId(1), incarnation: 7 };
@@ -29,7 +29,7 @@ fn first_start(files: &Files, done: &mut usize) -> Option<()> {
     let register = open_register(&root, &OWN).ok()?;
     register.meet(PEER, DirectoryId::new(5)).ok()?;
     *done += 1;
-    register.confirmed_by(PEER, register.founders()).ok()?;
+    register.step(FoundingEvent::Shown(PEER, register.belonging())).ok()?;
     *done += 1;
     let book = book(&register);
     book.import(PEER, "peer:1");
@@ -52,7 +52,7 @@ fn kept(files: &Files) -> Result<usize, Box<dyn std::error::Error>> {
     let steps = [
         identity == OWN,
         register.judge(PEER, DirectoryId::new(5)) == DirectoryMatch::Same,
-        register.missing_founders().is_empty(),
+        register.founding().is_some(),
         book(&register).address(PEER).is_some(),
     ];
     Ok(steps.into_iter().take_while(|is_kept| *is_kept).count())

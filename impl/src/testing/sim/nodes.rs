@@ -147,6 +147,7 @@ async fn start(
         builder.verify = Verify::WithoutFile;
     }
     let register = disk.register().expect("a crash leaves the small files intact");
+    register.follow_log(&storage.recovered().log);
     let saved = register.saved_settings();
     let last_entry = storage.recovered().log.last().index;
     let save = |settings| std::future::ready(here.save_settings(&register, settings));

@@ -36,7 +36,7 @@ const UNANSWERED: u8 = 6;
 const ASK_LEVEL: u8 = 7;
 const LOGGED: u8 = 8;
 const ERRAND: u8 = 9;
-// Kind 10 is reserved: release 16 takes it for a message of the protocol.
+// Kind 10 is reserved: release 16 takes it for a message of the protocol. `transport/founding.rs` has kind 11.
 
 impl Letter {
     pub(crate) fn to_bytes(&self) -> Payload {

@@ -96,6 +96,8 @@ impl Link<'_> {
         let linked = to.route.1.filter(|_| from.id() == SUSPECT);
         let must_answer_first = to.members().contains(&from.id());
         let mut at = AtAddress { must_answer_first, linked, probed: None };
+        // The callee shows its cluster before it judges the caller.
+        let peer = to.claimant();
         let mut ruling = to.admit(AdmissionEvent::Called(from.claimant(), at));
         if ruling == Ruling::Probe {
             at.probed = Some(*at_address);
@@ -108,16 +110,16 @@ impl Link<'_> {
         // A twin that has not given way stays refused until the connection to its original ends.
         let may_be_twin = is_twin || to.was_fooled || !from.is_healthy();
         to.show(HEALTHY_IS_ADMITTED, rejection == Some(Rejection::Twin) && !may_be_twin);
-        if let Some(Rejection::OtherDirectory | Rejection::OtherFounders) = rejection {
+        if let Some(
+            Rejection::OtherDirectory | Rejection::OtherFounders | Rejection::OtherFounding,
+        ) = rejection
+        {
             to.show(HEALTHY_IS_ADMITTED, from.is_healthy() && to.is_healthy() && must_answer_first);
             return None;
         }
-        let (peer, has_moved) = (to.claimant(), from.address != 0);
+        let has_moved = from.address != 0;
         let ruling = from.admit(AdmissionEvent::Answered { peer, rejection, has_moved });
         from.show(TWIN_IS_REFUSED, is_twin && has_moved && !from.admission.has_original());
-        if rejection == Some(Rejection::Founding) && ruling == Ruling::Reject(Rejection::Founding) {
-            to.admit(AdmissionEvent::Begun(from.claimant(), &from.admission.begun_with()?));
-        }
         (ruling == Ruling::Accept).then_some(())?;
         let is_wrong = |it: &Server, other: &Server, had_met: bool| {
             let knows = it.members().contains(&other.id()) || it.knows.was_warned && !had_met;
@@ -154,9 +156,9 @@ impl Link<'_> {
             return false;
         }
         to.was_fooled |= matches!(from.disk.origin, Origin::Copy | Origin::Twin);
-        to.knows.was_warned |= to.disk.records.founders.is_empty()
+        to.knows.was_warned |= to.disk.records.plan.founders.is_empty()
             && to.members().contains(&peer)
-            && from.disk.records.founders.contains(&SUSPECT);
+            && from.disk.records.plan.founders.contains(&SUSPECT);
         if is_witnessed {
             if from.disk.origin == Origin::Readmitted && to.knows.process != from.process {
                 (to.knows.vote, to.knows.entry) = Default::default();

@@ -335,7 +335,7 @@ impl NodeModel for Scenario {
             let (id, records) = (peer.id(), &it.disk.records);
             let is_lost = id == SUSPECT && it.route.0 != peer.address && !it.was_fooled;
             let is_met = records.judge(id, peer.disk.directory()) == DirectoryMatch::Same;
-            let accepts = is_met && records.missing.is_empty() && !it.admission.is_old_copy(id);
+            let accepts = is_met && !records.is_founding() && !it.admission.is_old_copy(id);
             id != it.id() && (is_lost || !accepts) && it.node.log().configuration().is_member(id)
         };
         (has_begun(state) || healthy().count() >= 3)

@@ -10,10 +10,10 @@ use quorate_spec::{
 
 use crate::peers::DirectoryId;
 use crate::peers::admission::{Admission, AdmissionEvent, Claimant, Ruling, Speaker};
-use crate::peers::founding::PeerRecords;
+use crate::peers::founding::{FoundingEvent, FoundingPlan, PeerRecords};
 use crate::peers::history::PeerHistory;
 use crate::peers::introduction::{Introduction, Location};
-use crate::peers::register::{parse, print};
+use crate::peers::records_file::{parse, print};
 
 const PARAMS: Params =
     Params { max_in_flight: 0, ..Params::new(Duration(10), Duration(1)).naive() };
@@ -53,12 +53,13 @@ pub(super) struct Disk {
 impl Disk {
     pub(super) fn empty(id: NodeId, origin: Origin, founders: BTreeSet<NodeId>) -> Disk {
         let durable = Durable::genesis(Configuration::of(founders.iter().copied()));
-        let records = Arc::new(PeerRecords::fresh(id, founders));
+        let directory = DirectoryId::new(10 * id.0 + 1 + u64::from(origin == Origin::Emptied));
+        let records = Arc::new(PeerRecords::fresh(id, directory, FoundingPlan::of(founders)));
         Disk { origin, id, durable, records, saved: Default::default(), terms: Vec::new() }
     }
 
     pub(super) fn directory(&self) -> Option<DirectoryId> {
-        DirectoryId::new(10 * self.id.0 + 1 + u64::from(self.origin == Origin::Emptied))
+        self.records.directory
     }
 }
 
@@ -97,7 +98,12 @@ pub(super) struct Server {
 impl Server {
     /// The register and the history pass through the texts of their files.
     pub(super) fn start(mut disk: Disk, process: u64) -> Server {
-        let records = parse(disk.id, 1, &print(1, &disk.records)).expect("the register is intact");
+        let number = DirectoryId::number(disk.directory());
+        let mut records =
+            parse(disk.id, number, &print(&disk.records), None).expect("the register is intact");
+        if disk.durable.log.last() == EntryId::ZERO {
+            records = records.step(FoundingEvent::HasNoLog);
+        }
         disk.records = Arc::new(records);
         let history = read(&disk.saved.0, &disk.saved.0);
         let node = PROTOCOL.start(disk.id, disk.durable.clone(), NOW);
@@ -150,7 +156,7 @@ impl Server {
             self.admission.step(AdmissionEvent::Recorded(&self.disk.records), &mut Vec::new());
             let ruling = self.admission.step(event, &mut Vec::new());
             let Ruling::Record(change) = ruling else { return ruling };
-            self.disk.records = Arc::new(self.disk.records.step(self.id(), change));
+            self.disk.records = Arc::new(self.disk.records.step(change));
         }
         panic!("the register never stops changing");
     }
@@ -161,6 +167,7 @@ impl Server {
             id,
             directory,
             founders: self.disk.records.fingerprint(id),
+            belonging: self.disk.records.belonging(),
             process,
             has_room: true,
         }
