@@ -3,10 +3,11 @@
 //! because redb works that way: for other stores, see the example `sqlite`.
 //!
 //! ```text
-//! cargo run -p quorate-stores --bin durable -- DIRECTORY KEY [VALUE]
+//! cargo run -p quorate-stores --bin durable -- found|resume DIRECTORY KEY [VALUE]
 //! ```
 //!
-//! Each run starts a cluster of one node, sets the key if you give a value, and prints the key's value.
+//! Each run starts a cluster of one node, sets the key if you give a value, and prints the key's value. Only
+//! the first run founds the cluster.
 
 use std::error::Error;
 use std::io::{self, Read, Write};
@@ -211,14 +212,19 @@ impl DurableState for Store {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [directory, key, value @ ..] = &arguments[..] else {
-        return Err("usage: durable DIRECTORY KEY [VALUE]".into());
+    let usage = "usage: durable found|resume DIRECTORY KEY [VALUE]";
+    let [begin, directory, key, value @ ..] = &arguments[..] else { return Err(usage.into()) };
+    let begin = match begin.as_str() {
+        "found" => Begin::found([NodeId(1)]),
+        "resume" => Begin::Resume,
+        _ => return Err(usage.into()),
     };
-    println!("{}", run(Path::new(directory), key, value.first().map(String::as_str)).await?);
+    println!("{}", run(begin, Path::new(directory), key, value.first().map(String::as_str)).await?);
     Ok(())
 }
 
 pub(crate) async fn run(
+    begin: Begin,
     directory: &Path,
     key: &str,
     value: Option<&str>,
@@ -231,7 +237,7 @@ pub(crate) async fn run(
         listen: "127.0.0.1:0".to_owned(),
         peers: Addresses::new([] as [(NodeId, String); 0]),
         security: Security::Open,
-        begin: Begin::found([NodeId(1)]),
+        begin,
     };
     let node = TcpNode::open(NodeId(1), site, store.clone()).await?;
     let (handle, deadline) = (node.handle(), Instant::now() + Duration::from_secs(60));

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 #[derive(Clone, Default)]
 pub(crate) struct Store(tokio::sync::watch::Sender<rpds::RedBlackTreeMapSync<String, String>>);
 
-const USAGE: &str = "usage: kv ID DIRECTORY CLIENTS 1=HOST:PORT 2=HOST:PORT 3=HOST:PORT";
+const USAGE: &str = "usage: kv [found] ID DIRECTORY CLIENTS 1=HOST:PORT 2=HOST:PORT 3=HOST:PORT";
 /// The most clients at a time. Each takes a file descriptor, and the node needs some for itself.
 const MOST_CLIENTS: usize = 200;
 /// Disconnects the client that has been idle for longest, to make room for others.
@@ -60,7 +60,11 @@ fn main() -> std::process::ExitCode {
 
 #[tokio::main]
 pub(crate) async fn run(args: &[String]) -> Result<!, Box<dyn std::error::Error>> {
-    let [id, directory, clients, list @ ..] = args else { return Err(USAGE.into()) };
+    // Only the first start founds the cluster. Later, an empty directory is a mistake.
+    let founds = args.first().is_some_and(|it| it == "found");
+    let [id, directory, clients, list @ ..] = &args[usize::from(founds)..] else {
+        return Err(USAGE.into());
+    };
     let id = NodeId(id.parse().map_err(|_| format!("{id} is not an id, a number. {USAGE}"))?);
     let mut peers = std::collections::BTreeMap::new();
     for entry in list {
@@ -69,7 +73,8 @@ pub(crate) async fn run(args: &[String]) -> Result<!, Box<dyn std::error::Error>
         let id = port.and(id.parse().ok()).ok_or_else(|| format!("{entry} is not ID=HOST:PORT"))?;
         peers.insert(NodeId(id), at).map_or(Ok(()), |_| Err(format!("id {id} is listed twice")))?;
     }
-    let (begin, peers) = (Begin::found(peers.keys().copied()), Addresses::new(peers));
+    let begin = if founds { Begin::found(peers.keys().copied()) } else { Begin::Resume };
+    let peers = Addresses::new(peers);
     let listen = peers.of(id).ok_or_else(|| format!("node {id} is not in the list. {USAGE}"))?;
     let bound = TcpListener::bind(clients).await;
     let listener = bound.map_err(|it| format!("the address for clients, {clients}: {it}"))?;

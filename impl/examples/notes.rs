@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-const USAGE: &str = "usage: notes ID serve | notes ID add TEXT | notes ID list | notes ID leader";
+const USAGE: &str = "usage: notes ID found|serve|list|leader, or notes ID add TEXT";
 const PATIENCE: Duration = Duration::from_secs(30);
 const LONGEST_REQUEST: u64 = 4_096;
 
@@ -37,7 +37,11 @@ impl State for Notes {
 async fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match (words.first().map(|id| id.parse()), words.get(1..)) {
-        (Some(Ok(id @ 1..=3)), Some([verb])) if verb == "serve" => serve(id).await,
+        // Only the first start founds the cluster. Later, an empty directory is a mistake.
+        (Some(Ok(id @ 1..=3)), Some([verb])) if verb == "found" => {
+            serve(id, Begin::found([1, 2, 3].map(NodeId))).await
+        }
+        (Some(Ok(id @ 1..=3)), Some([verb])) if verb == "serve" => serve(id, Begin::Resume).await,
         (Some(Ok(id @ 1..=3)), Some(request)) => ask(id, &request.join(" ")).await,
         _ => Err(USAGE.into()),
     };
@@ -53,7 +57,7 @@ fn address(ports: u64, id: u64) -> String {
 }
 
 /// Runs a node, and answers its clients one after the other: with `+` and a text, or `-` and an error.
-async fn serve(id: u64) -> Outcome<()> {
+async fn serve(id: u64, begin: Begin) -> Outcome<()> {
     let clients = TcpListener::bind(address(7200, id)).await?;
     let site = Site {
         cluster: ClusterId::new("notes")?,
@@ -61,7 +65,7 @@ async fn serve(id: u64) -> Outcome<()> {
         listen: address(7100, id),
         peers: Addresses::new([1, 2, 3].map(|id| (NodeId(id), address(7100, id)))),
         security: Security::Open,
-        begin: Begin::found([1, 2, 3].map(NodeId)),
+        begin,
     };
     let (notes, node) = Replica::<Notes>::open(Builder::new(NodeId(id)), site).await?;
     loop {

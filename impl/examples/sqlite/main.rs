@@ -4,7 +4,7 @@
 //! cargo run -p quorate-stores --bin sqlite -- CLUSTER DIRECTORY BEGIN ID=HOST:PORT...
 //! ```
 //!
-//! The first address is this node's. `BEGIN` counts at the first start:
+//! The first address is this node's. `BEGIN` is `resume`, except at the first start:
 //!
 //! * `found` founds a cluster of the listed nodes, with the rows that `DIRECTORY/notes.db` already has.
 //! * `from=FILE` founds it from an export.
@@ -25,7 +25,7 @@ use tokio::sync::{OnceCell, mpsc};
 
 use self::store::Store;
 
-const USAGE: &str = "usage: sqlite CLUSTER DIRECTORY found|from=FILE|join ID=HOST:PORT...";
+const USAGE: &str = "usage: sqlite CLUSTER DIRECTORY found|from=FILE|join|resume ID=HOST:PORT...";
 const REQUESTS: &str =
     "the requests are `add TEXT`, `list`, `export FILE` and `member ID=HOST:PORT`";
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -72,6 +72,7 @@ async fn open(arguments: &[String]) -> Result<(TcpNode, Store), Box<dyn Error>> 
     let found = Begin::found(nodes.iter().map(|(id, _)| *id));
     let (builder, begin) = match (begin.as_str(), begin.strip_prefix("from=")) {
         ("found", _) => (Builder::new(id), found),
+        ("resume", _) => (Builder::new(id), Begin::Resume),
         ("join", _) => (Builder::new(id), Begin::Join),
         (_, Some(file)) => (Builder::new(id).found_from_export(file), found),
         _ => return Err(USAGE.into()),

@@ -9,6 +9,7 @@ use thiserror::Error;
 use super::handle::Handle;
 use crate::driver::clients::reads::{ReadError, ReadLevel};
 use crate::driver::errors::Stopped;
+use crate::peers::Register;
 
 /// Why [`Handle::export`] has written no export.
 #[derive(Debug, Error)]
@@ -50,6 +51,12 @@ impl Handle {
         file: impl Into<PathBuf>,
     ) -> Result<EntryId, ExportError> {
         let file = file.into();
+        // Without its id, the node could not tell whose file it replaces.
+        if self.shared.register.as_ref().is_some_and(Register::is_founding) {
+            let source = io::Error::other("the cluster has not begun. Start all its founders");
+            return Err(ExportError::Write { file, source });
+        }
+
         match self.read(level).await {
             Err(ReadError::StateDiffers) if level == ReadLevel::Stale => {
                 tracing::warn!(node = %self.shared.id, "exports a state that differs from the other members' states");

@@ -15,7 +15,6 @@ use crate::client::shared::SharedParts;
 use crate::machine::errors::ProposeError;
 use crate::machine::level::ClusterLevel;
 use crate::machine::sessions;
-use crate::peers::Register;
 use crate::peers::founding::{Belonging, FoundingId};
 use crate::runtime::host::{NodeHost, Process};
 
@@ -55,7 +54,8 @@ impl SharedParts {
     }
 
     fn lacks_id(&self) -> bool {
-        self.register.as_ref().map(Register::belonging) == Some(Belonging::Member(None))
+        let register = self.register.as_ref();
+        register.is_some_and(|it| it.is_on_disk() && it.belonging() == Belonging::Member(None))
     }
 
     async fn keep_raising_level(&self) {

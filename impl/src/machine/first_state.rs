@@ -37,7 +37,7 @@ pub(crate) struct FirstStateWish {
     pub(crate) source: FirstState,
     /// The old cluster had at least this entry.
     pub(crate) after: EntryId,
-    /// The founder with the lowest id, unless that is this node.
+    /// The voter with the lowest id, unless that is this node.
     pub(crate) first_founder: Option<NodeId>,
     /// False if the program has turned snapshots off. Its machine need not be able to write one.
     pub(crate) has_snapshots: bool,

@@ -31,6 +31,8 @@ pub(super) struct OpenedDirectory {
     pub(super) replaced: ReplacedState,
     /// The directory has no first state, no vote and no entry, and nobody has asked the machine for a first state.
     pub(super) is_uncreated: bool,
+    /// The node is the only founder, and has not elected itself yet.
+    pub(super) is_about_to_lead: bool,
 }
 
 impl OpenedDirectory {
@@ -43,6 +45,9 @@ impl OpenedDirectory {
         OpenedDirectory {
             path: disk.path().to_owned(),
             is_uncreated: !has_begun && origin.is_none() && register.first_state().is_none(),
+            is_about_to_lead: register.founds_alone()
+                && hard_state.voted_for.is_none()
+                && log.last() == log.base(),
             owner: StoreOwner { directory: disk.identity(), stage: StoreStage::Running },
             replaced: ReplacedState::of(disk, origin),
             register,
@@ -71,8 +76,10 @@ impl OpenedDirectory {
         // Up to release 16, such a node took part without asking the other founders, and wrote no origin.
         let has_state = self.register.first_state().is_some();
         let is_old = self.origin.is_none() && !has_state;
-        if self.register.is_founding() && (is_old || wire.letters.is_none()) {
-            if has_state {
+        let is_founding = self.register.is_founding();
+        let lacks_letters = wire.letters.is_none();
+        if (is_founding && is_old) || (lacks_letters && (is_founding || self.is_about_to_lead)) {
+            if has_state && is_founding {
                 return Err(StartError::NeedsLetters);
             }
             self.register.step(FoundingEvent::Unasked).map_err(|error| {

@@ -98,7 +98,13 @@ impl Builder {
         let wish = FirstStateWish {
             source: if is_founder { self.first_state.clone() } else { FirstState::Unowned },
             after: self.after,
-            first_founder: options.configuration.members().min().filter(|id| *id != self.id),
+            first_founder: options
+                .configuration
+                .voters
+                .iter()
+                .copied()
+                .min()
+                .filter(|id| *id != self.id),
             has_snapshots: self.has_snapshots(),
         };
         let known = ClusterLevel::known(self.level);

@@ -48,8 +48,7 @@ pub struct Site {
 }
 
 /// How a node starts on an empty directory, or on one whose first start was interrupted. In a
-/// complete directory the node always continues, whatever you choose here. So you can start the
-/// same program again and again.
+/// complete directory the node always continues, whatever you choose here.
 ///
 /// A node whose disk was lost no longer knows its votes, so it must never start again under its old
 /// id. The nodes that have met it refuse it: see
@@ -162,7 +161,7 @@ pub enum NodeError {
 /// use quorate::tcp::{Addresses, ClusterId, Security};
 /// use quorate::{Begin, NodeId, ReadLevel, Site, StateMachine, TcpNode};
 ///
-/// # async fn run(machine: impl StateMachine) -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn run(machine: impl StateMachine, is_first_start: bool) -> Result<(), Box<dyn std::error::Error>> {
 /// let peers = [(1, "10.0.0.1:7000"), (2, "10.0.0.2:7000"), (3, "10.0.0.3:7000")];
 /// let site = Site {
 ///     cluster: ClusterId::new("shop-4f1c09")?,
@@ -170,7 +169,7 @@ pub enum NodeError {
 ///     listen: "0.0.0.0:7000".to_owned(),
 ///     peers: Addresses::new(peers.map(|(id, address)| (NodeId(id), address))),
 ///     security: Security::Open,
-///     begin: Begin::found([1, 2, 3].map(NodeId)),
+///     begin: if is_first_start { Begin::found([1, 2, 3].map(NodeId)) } else { Begin::Resume },
 /// };
 /// let node = TcpNode::open(NodeId(1), site, machine).await?;
 /// node.handle().propose("set a 1").await?;

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_of_a_card_never_change() -> postcard::Result<()> {
+    fn the_bytes_of_a_card_never_change() -> Result<(), Box<dyn std::error::Error>> {
         let id = FoundingId::of_old_cluster(9);
         for (belonging, bytes) in [
             (Belonging::Joining, &[0][..]),

@@ -240,10 +240,8 @@ impl Register {
         records.is_founding() && records.plan.needs_init
     }
 
-    /// Whether this founder could elect itself, although its cluster has not begun.
-    pub(crate) fn waits_alone(&self) -> bool {
-        let records = self.notes();
-        records.is_founding() && records.plan.founders.len() == 1
+    pub(crate) fn founds_alone(&self) -> bool {
+        self.notes().plan.founders.len() == 1
     }
 
     pub(crate) fn missing_founders(&self) -> BTreeSet<NodeId> {

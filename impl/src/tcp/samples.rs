@@ -34,6 +34,7 @@ const RELEASED: &str = concat!(
     include_str!("../../tests/samples/protocol-3.txt"),
     include_str!("../../tests/samples/protocol-4.txt"),
     include_str!("../../tests/samples/protocol-5.txt"),
+    include_str!("../../tests/samples/protocol-6.txt"),
     include_str!("../../tests/samples/disguised-548223e5.txt")
 );
 const VERSION: u8 = 3;

@@ -69,6 +69,7 @@ pub fn entry(bytes: &[u8]) -> bool {
             LoggedRequest::Rise(level) => envelope::rise(level),
             LoggedRequest::FirstState(state) => envelope::first_state(state),
             LoggedRequest::Comparison(entry) => envelope::comparison(entry),
+            LoggedRequest::Founding(id) => envelope::founding(id),
         };
         assert_eq!(&written[..], bytes);
     }

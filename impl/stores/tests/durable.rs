@@ -48,7 +48,15 @@ pub(crate) async fn compact(node: &TcpNode) {
 async fn the_example_remembers_a_key() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     for value in [Some("blue"), None] {
-        assert_eq!(example::run(folder.path(), "colour", value).await.expect("it runs"), "blue");
+        let begin = if value.is_some() {
+            quorate::Begin::found([quorate::NodeId(1)])
+        } else {
+            quorate::Begin::Resume
+        };
+        assert_eq!(
+            example::run(begin, folder.path(), "colour", value).await.expect("it runs"),
+            "blue"
+        );
     }
 }
 

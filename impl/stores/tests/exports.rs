@@ -300,11 +300,11 @@ async fn an_export_removes_dead_parts_and_neither_a_live_one_nor_another_file() 
     assert!(dead.iter().all(|name| !backups.path(name).exists()));
     assert_eq!(files(&backups), foreign.len() + 2, "the export and the live part");
 
-    // The slow export has the older state, and ends last.
+    // The slow export comes from another cluster, and ends last.
     let newer = fs::read(backups.path("export")).expect("it exists");
     release.send(()).expect("the export waits");
-    let error = live.await.expect("the task ends").expect_err("the file is newer by now");
-    assert!(error.to_string().contains("Keep the file"), "{error}");
+    let error = live.await.expect("the task ends").expect_err("the file is another's by now");
+    assert!(error.to_string().contains("may be the only copy"), "{error}");
     assert_eq!(fs::read(backups.path("export")).expect("it exists"), newer);
     assert_eq!(files(&backups), foreign.len() + 1);
 }

@@ -245,3 +245,43 @@ async fn on_a_tcp_transport_only_a_machine_with_data_needs_a_created_directory()
         founders.start_over_tcp(&machine).await.expect("the first state is stored");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_question_to_a_restarted_follower_is_answered() {
+    let founders = Founders::new(true);
+    let mut nodes = founders.found(&[blank(), blank(), blank()]).await;
+    append(&nodes).await;
+    let leader = nodes[0].handle().view().leader;
+    nodes.sort_by_key(|node| Some(node.handle().id()) == leader);
+
+    let stopped = nodes.remove(0);
+    let id = stopped.handle().id();
+    stopped.shutdown().await;
+    let restarted = founders.start(options(id.0), &blank()).await.expect("it has its votes");
+    let mut questions = restarted.handle().questions();
+    tokio::spawn(async move { questions.recv().await.map(|question| question.answer("here")) });
+
+    let answer = soon("the answer comes", nodes[0].handle().ask(id, "there?")).await;
+    assert_eq!(answer.expect("both run"), b"here");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_letters_a_single_founder_and_its_later_members_get_one_id_from_the_log() {
+    let founders = Founders::new(false);
+    let mut nodes = Vec::new();
+    for (id, members) in [(1, Configuration::of([NodeId(1)])), (2, Configuration::default())] {
+        let options = DiskOptions::new(7, NodeId(id), members);
+        let creator = builder(id);
+        creator
+            .create_directory(founders.place.path(id), options.clone(), blank())
+            .await
+            .expect("it is new");
+        nodes.push(founders.start(options, &blank()).await.expect("the node starts"));
+    }
+
+    let id = eventually("the founder has an id", || nodes[0].handle().founding()).await;
+    let add = nodes[0].handle().change_members([1, 2].map(NodeId), []);
+    soon("the node is added", add).await.expect("it runs");
+    assert_eq!(eventually("the member has an id", || nodes[1].handle().founding()).await, id);
+    assert!(id.is_adopted());
+}

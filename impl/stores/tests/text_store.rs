@@ -1,11 +1,13 @@
 //! A state machine whose snapshots vary or fail as a test wants.
 
+use std::fs;
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate::{Command, DurableState, Response, StateMachine, TcpNode};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::first_state::{Place, read};
 use crate::rig::{builder, propose};
@@ -151,16 +153,24 @@ impl DurableState for TextStore {
 
 /// Leaves this stopped founder as release 17 did, once it had agreed to the first state of the founder `other`.
 pub(crate) fn borrow_state(place: &Place, id: u64, other: u64) {
-    let register = |id: u64| place.path(id).join("register");
-    let read = |id| std::fs::read_to_string(register(id)).expect("it exists");
-    let state = read(other).lines().find(|it| it.starts_with("state ")).map(str::to_owned);
+    let register =
+        |id: u64| fs::read_to_string(place.path(id).join("register")).expect("it exists");
+    let [own, chosen] = [id, other].map(|id| {
+        let state = register(id).lines().find_map(|it| Some(it.strip_prefix("state ")?.to_owned()));
+        u64::from_str_radix(&state.expect("the founder has a state"), 16).expect("it is a number")
+    });
+    let write = |name: &str, text: String| {
+        let sealed = format!("{text}checksum {:016x}\n", xxh3_64(text.as_bytes()));
+        fs::write(place.path(id).join(name), sealed).expect("there is room");
+    };
 
-    let head: Vec<_> = read(id).lines().take(2).map(str::to_owned).collect();
-    let state = state.expect("the other founder has a state");
-    let text = format!("{}\n{state}\nchoosing 1 1 15\nborrowed state\n", head.join("\n"));
-    let checksum = xxhash_rust::xxh3::xxh3_64(text.as_bytes());
-    std::fs::write(register(id), format!("{text}checksum {checksum:016x}\n"))
-        .expect("there is room");
+    let head: String = register(id).split_inclusive('\n').take(2).collect();
+    write("register", format!("{head}state {chosen:016x}\nchoosing 1 1 15\nborrowed state\n"));
+
+    let files = fs::read_dir(place.path(id).join("states")).expect("it exists").flatten();
+    let chunk = files.filter_map(|it| it.file_name().into_string().ok()).find(|it| it.len() > 64);
+    let snapshot = xxh3_64(chunk.unwrap_or_default().as_bytes());
+    write("origin", format!("quorate origin 1\nown {own:x} {snapshot:x}\n"));
 }
 
 pub(crate) async fn open_all(place: &Place, stores: &[TextStore]) -> Vec<TcpNode> {

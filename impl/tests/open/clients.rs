@@ -37,7 +37,7 @@ impl Server {
             .args(["-c", &format!("ulimit -n {descriptors}; exec \"$@\""), "sh"])
             .arg(env::current_exe().expect("the path of this program is known"))
             .args(["--exact", "killed::runs_a_node_until_it_is_killed", "--nocapture"])
-            .env(ARGUMENTS, format!("1\n{directory}\n127.0.0.1:0\n1=127.0.0.1:0"))
+            .env(ARGUMENTS, format!("found\n1\n{directory}\n127.0.0.1:0\n1=127.0.0.1:0"))
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()

@@ -63,11 +63,12 @@ async fn a_cluster_begins_only_once_all_founders_have_met() {
         misses(&nodes, id, &[3]).await;
         assert_eq!(nodes.node(id).handle().view().leader, None);
     }
-    // Node 2 ends before it has met node 3, so it has agreed to no cluster.
+    // Node 2 ends before it has met node 3, so neither of them has agreed to a cluster.
     nodes.stop(2).await;
     nodes.open(3, founding()).await;
+    misses(&nodes, 1, &[2, 3]).await;
+    misses(&nodes, 3, &[2]).await;
     for id in [1, 3] {
-        misses(&nodes, id, &[2]).await;
         assert_eq!(nodes.node(id).handle().founding(), None);
         assert_eq!(nodes.node(id).handle().view().leader, None);
     }

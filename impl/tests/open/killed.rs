@@ -60,11 +60,14 @@ fn a_wrong_command_line_is_refused_and_creates_no_cluster() {
         ("1", &taken, &["1=127.0.0.1:1"], &format!("for clients, {taken}: Address already in use")),
     ];
     for (id, clients, peers, why) in starts {
-        let words = [id, &directory, clients].into_iter().chain(peers.iter().copied());
+        let words = ["found", id, &directory, clients].into_iter().chain(peers.iter().copied());
         let arguments: Vec<String> = words.map(str::to_owned).collect();
         let said = kv::run(&arguments).expect_err("the arguments are wrong").to_string();
         assert!(said.contains(why), "{said:?} instead of {why:?}");
     }
+    let later = ["1", &directory, "127.0.0.1:0", "1=127.0.0.1:0"].map(str::to_owned);
+    let said = kv::run(&later).expect_err("the directory is empty").to_string();
+    assert!(said.contains("is its disk mounted?"), "{said}");
     assert!(!folder.path().join("node").exists());
 }
 
@@ -98,7 +101,7 @@ impl Cluster {
         }
         let child = Command::new(env::current_exe().expect("the path of this program is known"))
             .args(["--exact", "killed::runs_a_node_until_it_is_killed", "--nocapture"])
-            .env(ARGUMENTS, arguments)
+            .env(ARGUMENTS, format!("found\n{arguments}"))
             .stdout(Stdio::null())
             .spawn();
         self.running[node] = Some(child.expect("the program can be started"));

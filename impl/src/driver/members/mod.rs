@@ -50,7 +50,8 @@ impl MemberWatch {
 
     /// Whether this node is the only founder, and waits for an operator's word. No transport keeps it from leading.
     pub(super) fn waits_alone(&self) -> bool {
-        self.agreement.book.as_ref().is_some_and(|book| book.register().waits_alone())
+        let register = self.agreement.book.as_ref().map(AddressBook::register);
+        register.is_some_and(|it| it.is_founding() && it.founds_alone())
     }
 
     /// Whether this node was removed, or runs on an old copy of its directory.

@@ -269,7 +269,7 @@ impl<M: StateMachine> Sessions<M> {
                     }
                 }
                 Some(LoggedRequest::Founding(id)) => {
-                    self.descent.id.get_or_insert(id);
+                    self.descent.id = self.descent().id.or(Some(id));
                     self.register_founding().map_err(ApplyError::Founding)?;
                 }
                 Some(LoggedRequest::Piece(piece)) => match self.pieces.add(id.index, piece) {

@@ -149,6 +149,7 @@ impl Dumb {
             LoggedRequest::Piece(_)
             | LoggedRequest::Rise(_)
             | LoggedRequest::FirstState(_)
+            | LoggedRequest::Founding(_)
             | LoggedRequest::Comparison(_) => {
                 unreachable!("the scripts have short commands")
             }

@@ -98,7 +98,7 @@ pub(crate) enum FoundingEvent {
     Logged(FoundingId),
     /// The node's log is empty. The file does not say that.
     HasNoLog,
-    /// The node cannot ask the other founders, so its cluster has no id.
+    /// The founder can show no id to its peers, so its cluster begins without one.
     Unasked,
     /// The machine has restored and committed a peer's snapshot.
     Restored,
@@ -136,7 +136,7 @@ impl PeerRecords {
             FoundingEvent::HasNoLog if has_no_id && self.plan.founders.is_empty() => {
                 next.stage = Stage::Joining;
             }
-            FoundingEvent::Unasked if self.is_founding() => next.stage = Stage::Member(None),
+            FoundingEvent::Unasked => next.stage = Stage::Member(None),
             FoundingEvent::Restored => next.is_borrowed = false,
             _ => {}
         }

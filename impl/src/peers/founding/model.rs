@@ -152,22 +152,23 @@ impl World {
         let receiver = &mut self.servers[to];
         let Ok(events) = receiver.records.read(NodeId(from as u64), card) else { return false };
         events.into_iter().for_each(|event| receiver.step(event));
-        receiver.takes_part() && matches!(card.belonging, Belonging::Member(_))
+        if !receiver.takes_part() || !matches!(card.belonging, Belonging::Member(_)) {
+            return false;
+        }
+
+        let home = self.servers[from].home;
+        let own = &mut self.servers[to].home;
+        *own = own.or(home);
+        self.broken.extend((*own != home).then_some(NO_MIX));
+        true
     }
 
     fn show(&mut self, from: usize, to: usize) {
-        let are_members = self.servers[from].takes_part() && self.servers[to].takes_part();
+        let [sender, receiver] = [from, to].map(|at| &self.servers[at]);
+        let are_fellows =
+            sender.takes_part() && receiver.takes_part() && sender.home == receiver.home;
         let is_admitted = self.read(from, to, self.card(from, to));
-
-        let home = self.servers[from].home;
-        if is_admitted && self.servers[to].home.is_none() {
-            self.servers[to].home = home;
-        }
-        let is_known = home.is_some() && self.servers[to].home.is_some();
-        let share_a_home = home == self.servers[to].home;
-        self.broken.extend((is_admitted && is_known && !share_a_home).then_some(NO_MIX));
-        let is_refused = are_members && is_known && share_a_home && !is_admitted;
-        self.broken.extend(is_refused.then_some(HEALTHY_IS_ADMITTED));
+        self.broken.extend((are_fellows && !is_admitted).then_some(HEALTHY_IS_ADMITTED));
     }
 
     fn act(&mut self, action: Action) -> Option<()> {
