@@ -214,6 +214,9 @@
 //! | [`transport::Transport`] | [`tcp::TcpTransport`], [`memory::Network`] | [`transport::conformance`] |
 //! | [`clock::Clock`] | [`clock::MonotonicClock`] | |
 
+#![cfg_attr(not(test), warn(clippy::disallowed_types))]
+#![cfg_attr(test, allow(clippy::disallowed_types))]
+
 mod client;
 pub mod disk;
 mod driver;
@@ -226,6 +229,7 @@ pub mod storage;
 pub mod tcp;
 mod telemetry;
 #[cfg(any(test, fuzzing, feature = "testing"))]
+#[allow(clippy::disallowed_types, reason = "no node in production runs this code")]
 pub mod testing;
 pub mod transport;
 

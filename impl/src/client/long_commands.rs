@@ -1,7 +1,7 @@
 //! Proposes a long entry in pieces, and continues after an interruption.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use quorate_spec::{Index, Term};
 use tokio::time::timeout;
@@ -14,12 +14,12 @@ use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions;
 use crate::machine::sessions::pieces::{self, Piece};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::storage::record::Payload;
 
 /// Remembers between two attempts at a long command which of its pieces may be logged. Empty during an attempt.
 #[derive(Debug, Default)]
-pub(super) struct BegunCommand(Mutex<Option<LoggedPieces>>);
+pub(super) struct BegunCommand(PlainLock<Option<LoggedPieces>>);
 
 /// The pieces that the cluster may have of a command. Dropping this value discards them.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 //! `peers/promise/confirmed.rs` has the rules.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::{NodeId, Params};
@@ -15,7 +15,7 @@ use super::membership::Errand;
 use super::shared::SharedParts;
 use crate::peers::promise::confirmed::{ConfirmedPromises, PromiseAnswer, PromiseQuestion};
 use crate::runtime::clock::Clock;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// Release 16 does not know the question, and answers with an error.
 type Reply = Result<PromiseAnswer, MemberError>;
@@ -23,7 +23,7 @@ type Reply = Result<PromiseAnswer, MemberError>;
 /// Starts the task of a node with leases. The task ends with the node.
 pub(crate) fn start(
     node: &Arc<SharedParts>,
-    confirmed: Arc<Mutex<ConfirmedPromises>>,
+    confirmed: Arc<PlainLock<ConfirmedPromises>>,
     params: &Params,
     clock: Arc<dyn Clock>,
 ) {
@@ -57,7 +57,7 @@ impl SharedParts {
 #[derive(Clone)]
 struct PromiseAsker {
     node: Arc<SharedParts>,
-    confirmed: Arc<Mutex<ConfirmedPromises>>,
+    confirmed: Arc<PlainLock<ConfirmedPromises>>,
     clock: Arc<dyn Clock>,
     pause: Duration,
     election_timeout: Duration,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use quorate_sync::{SessionWindow, WindowGate, WindowPlace, WriteInFlight};
@@ -17,6 +17,7 @@ use crate::machine::errors::ProposeError;
 use crate::machine::sessions::long_answers::{AnswerSubscription, LongAnswers};
 use crate::machine::sessions::{self, CommandName, SessionId};
 use crate::runtime::limits::SessionLimits;
+use crate::runtime::lock::PlainSize;
 
 /// A session with the cluster. Its commands can go through the [`Handle`] of any node.
 ///
@@ -51,7 +52,7 @@ pub struct Numbered<'s> {
     serial: u64,
     pub(super) command: Vec<u8>,
     /// The number of attempts that may have been applied, or may still be applied.
-    open_attempts: AtomicUsize,
+    open_attempts: PlainSize,
     begun: BegunCommand,
 }
 
@@ -141,7 +142,7 @@ impl Session {
             session: self,
             serial,
             command,
-            open_attempts: AtomicUsize::new(open_attempts),
+            open_attempts: PlainSize::new(open_attempts),
             begun: BegunCommand::default(),
         }
     }

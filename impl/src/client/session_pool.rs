@@ -1,7 +1,7 @@
 //! The sessions that the typed writes of one node share. A further one is opened when all are full.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use tokio::runtime;
 use tokio::time::{Instant, timeout_at};
@@ -14,7 +14,7 @@ use crate::machine::errors::ProposeError;
 use crate::machine::sessions::CommandName;
 use crate::machine::sessions::long_answers::LongAnswers;
 use crate::runtime::limits::SessionLimits;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, TaskTurn, lock};
 
 /// With the default limits, so many full sessions fill the leader's queue.
 const MOST_SESSIONS: usize = 16;
@@ -27,9 +27,9 @@ pub(crate) struct SessionPool {
     pub(super) long_answers: Arc<LongAnswers>,
     /// The node's runtime, for the task of a write that the state machine's thread has refused.
     pub(super) runtime: runtime::Handle,
-    sessions: Mutex<VecDeque<Arc<Session>>>,
+    sessions: PlainLock<VecDeque<Arc<Session>>>,
     /// Lets one writer at a time open a session. Each writer is a task, so none is parked with this lock.
-    opening: tokio::sync::Mutex<()>,
+    opening: TaskTurn,
 }
 
 impl SessionPool {
@@ -38,8 +38,8 @@ impl SessionPool {
             limits,
             long_answers,
             runtime: runtime::Handle::current(),
-            sessions: Mutex::default(),
-            opening: tokio::sync::Mutex::default(),
+            sessions: PlainLock::default(),
+            opening: TaskTurn::default(),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use quorate_spec::{NodeId, ReadView};
-use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::abandoned::AbandonedCommands;
 use super::comparing::ComparisonWatch;
@@ -20,6 +20,7 @@ use crate::machine::pending::Proposer;
 use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::machine::typed::TypedParts;
 use crate::peers::{AddressBook, Register};
+use crate::runtime::lock::TaskTurn;
 use crate::runtime::members::Members;
 use crate::runtime::task::{self, TaskRun};
 use crate::telemetry::metrics::Metrics;
@@ -50,7 +51,7 @@ pub(crate) struct SharedParts {
     /// The register of a founder whose transport has no handshake.
     pub(crate) founders: Option<Register>,
     /// Held until the driver has a change of the members. So no change undoes another.
-    pub(crate) changing: Mutex<()>,
+    pub(crate) changing: TaskTurn,
     pub(crate) vitals: VitalsWatch,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) inbox: Level,

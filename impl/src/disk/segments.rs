@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
 
 use quorate_sync::{RecordPlace, RecordPlaces};
 
 use crate::disk::device::{DiskFile, DiskFolder};
 use crate::disk::format::{Format, HEADER, RecordBody, RecordHeader};
 use crate::disk::zeroed_spare::ZeroedSpare;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::storage::space::Space;
 
 /// How much of a file is read at once.
@@ -62,7 +62,7 @@ pub(super) fn remove_spares(disk: &impl DiskFolder) -> io::Result<()> {
 }
 
 /// For each segment of the log, where its last durable group ends.
-pub(super) type SegmentEnds = Arc<Mutex<BTreeMap<u32, u32>>>;
+pub(super) type SegmentEnds = Arc<PlainLock<BTreeMap<u32, u32>>>;
 
 /// The end of the log, where the next group is written.
 pub(super) struct LogEnd<D: DiskFolder> {
@@ -111,7 +111,7 @@ impl<D: DiskFolder> LogEnd<D> {
             spares: Vec::new(),
             zeroed: None,
             small_groups: Some(0),
-            ends: Arc::new(Mutex::new(ends)),
+            ends: Arc::new(PlainLock::new(ends)),
             space,
             is_abandoned: false,
         };

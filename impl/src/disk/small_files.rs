@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use quorate_spec::NodeId;
 
@@ -14,7 +14,7 @@ use crate::disk::error::OpenError;
 use crate::disk::identity::{self, DirectoryIdentity, IDENTITY};
 use crate::peers::Register;
 use crate::peers::files::{ADDRESSES, EVIDENCE, HISTORY, REGISTER, SETTINGS, SavedTexts};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// The text in a file, or `None` if the file does not exist.
 pub(super) fn text_of(root: &impl DiskFolder, name: &str) -> Result<Option<String>, OpenError> {
@@ -63,13 +63,13 @@ pub(crate) fn open_register(
 pub(crate) struct TextFiles<D> {
     pub(super) root: D,
     /// Locked while a file is written or checked.
-    texts: Arc<Mutex<BTreeMap<String, String>>>,
+    texts: Arc<PlainLock<BTreeMap<String, String>>>,
 }
 
 impl<D: DiskFolder> TextFiles<D> {
     pub(crate) fn new(root: D, own: &DirectoryIdentity) -> TextFiles<D> {
         let texts = BTreeMap::from([(IDENTITY.to_owned(), identity::print(own))]);
-        TextFiles { root, texts: Arc::new(Mutex::new(texts)) }
+        TextFiles { root, texts: Arc::new(PlainLock::new(texts)) }
     }
 
     /// See [`open_register`].

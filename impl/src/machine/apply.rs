@@ -1,6 +1,6 @@
 //! Passes committed entries to the state machine, in order, and answers the clients.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use quorate_spec::{EntryId, Index, Log};
@@ -19,6 +19,7 @@ use crate::machine::snapshots::{SnapshotResult, Snapshots};
 use crate::machine::thread::{MachineThread, RealSnapshot};
 use crate::runtime::host::NodeHost;
 use crate::runtime::limits::{Limits, SizeLimit};
+use crate::runtime::lock::PlainFlag;
 use crate::storage::chunks::ChunkStore;
 use crate::storage::fetches::{Consumer, EntriesInMemory, Fetches};
 use crate::storage::record::{Content, MachineState, Payload};
@@ -265,7 +266,7 @@ pub(crate) struct Applier {
     pub(crate) applied: watch::Receiver<Index>,
     pub(crate) outcomes: Arc<RecentOutcomes>,
     pub(crate) exporter: Exporter,
-    killed: Arc<AtomicBool>,
+    killed: Arc<PlainFlag>,
 }
 
 /// Why the state machine's thread has ended, unless it panicked.

@@ -1,10 +1,11 @@
 //! Decides when a snapshot is due, so that the log's size follows the data and not its history.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use quorate_spec::{Duration, Index, Instant};
 
+use crate::runtime::lock::PlainNumber;
 use crate::telemetry::syncs::Syncs;
 
 /// About the bytes of an entry on the disk, beside its command.
@@ -21,7 +22,7 @@ pub(crate) struct LogBudget {
     /// See [`Builder::bytes_per_snapshot`](crate::Builder::bytes_per_snapshot).
     configured: Option<u64>,
     /// The size of the latest snapshot.
-    state: AtomicU64,
+    state: PlainNumber,
     syncs: Syncs,
 }
 

@@ -1,6 +1,8 @@
 //! A disk in memory, for tests and examples. It outlives the nodes that use it, and can be made to
 //! stall or to fail.
 
+#![expect(clippy::disallowed_types, reason = "this disk is for tests, and has one lock")]
+
 use std::collections::BTreeMap;
 use std::future;
 use std::io;

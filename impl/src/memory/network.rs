@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use quorate_spec::NodeId;
 
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::runtime::random::SplitMix;
 use crate::storage::record::Payload;
 use crate::transport::inbox::{InboxSender, MOST_BYTES, inbox};
@@ -15,7 +15,7 @@ use crate::transport::{Packet, Transport, Wire};
 /// The network. Clones share the same network.
 #[derive(Clone, Debug)]
 pub struct Network {
-    state: Arc<Mutex<NetworkState>>,
+    state: Arc<PlainLock<NetworkState>>,
 }
 
 struct NetworkState {
@@ -52,7 +52,7 @@ impl Network {
             random: SplitMix::seeded(seed),
             tap: None,
         };
-        Network { state: Arc::new(Mutex::new(state)) }
+        Network { state: Arc::new(PlainLock::new(state)) }
     }
 
     /// Connects a node, and disconnects an earlier one with the same id. At most `capacity` packets

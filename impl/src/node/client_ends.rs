@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
-use tokio::sync::{Mutex, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 use crate::client::abandoned::{self, AbandonedCommands};
 use crate::client::comparing::{self, ComparisonWatch};
@@ -25,6 +25,7 @@ use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::machine::typed::TypedParts;
 use crate::peers::settings::promise_of;
+use crate::runtime::lock::TaskTurn;
 use crate::storage::record::Payload;
 use crate::telemetry::vitals::VitalsWatch;
 use crate::transport::forward::{Forwarder, OwnNode};
@@ -107,7 +108,7 @@ impl ClientEnds {
             members: Arc::clone(driver.members.shown()),
             book: transport.address_book(),
             founders: driver.lost_state.founders.clone(),
-            changing: Mutex::default(),
+            changing: TaskTurn::default(),
             vitals,
             metrics: Arc::clone(&driver.observer.metrics),
             inbox: driver.inputs.packets.level(),

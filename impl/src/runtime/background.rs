@@ -4,11 +4,11 @@
 //! number of pieces. A whole chunk would take several milliseconds.
 
 use std::cell::Cell;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// How many bytes are read, hashed or copied between two pauses.
 pub(crate) const BYTES_PER_PAUSE: usize = 64 << 10;
@@ -51,12 +51,12 @@ fn with_pauses<T>(factor: f64, work: impl FnOnce() -> T) -> T {
 #[derive(Clone, Debug)]
 pub(crate) struct TransferPauses {
     bytes_per_second: u64,
-    factor: Arc<Mutex<f64>>,
+    factor: Arc<PlainLock<f64>>,
 }
 
 impl TransferPauses {
     pub(crate) fn new(bytes_per_second: u64) -> TransferPauses {
-        let factor = Arc::new(Mutex::new(PAUSE_FACTOR));
+        let factor = Arc::new(PlainLock::new(PAUSE_FACTOR));
         TransferPauses { bytes_per_second: bytes_per_second.max(1), factor }
     }
 

@@ -1,23 +1,22 @@
 //! Shows a node's clients and its other tasks who belongs to the cluster.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use quorate_spec::NodeId;
 
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainFlag, PlainLock, lock};
 
 /// Only the driver changes it.
 #[derive(Debug, Default)]
 pub(crate) struct Members {
     /// The voters and learners of the latest configuration in the log.
-    ids: Mutex<BTreeSet<NodeId>>,
+    ids: PlainLock<BTreeSet<NodeId>>,
     /// Whether this node was a member, and no longer is.
-    is_removed: AtomicBool,
+    is_removed: PlainFlag,
     /// The members on old copies of their directories, and whether this node is one of them.
-    old_copies: Mutex<BTreeSet<NodeId>>,
-    is_old_copy: AtomicBool,
+    old_copies: PlainLock<BTreeSet<NodeId>>,
+    is_old_copy: PlainFlag,
 }
 
 impl Members {

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use blake3::{Hash, Hasher, OUT_LEN};
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::runtime::safeguards::Safeguard;
 use crate::storage::state::StateBytes;
 use crate::storage::stored_files::StoredFiles;
@@ -94,7 +94,7 @@ enum Location {
         files: Arc<dyn ChunkFiles>,
         /// Whether the file had the right bytes when it was last written or read.
         /// `None` if nobody has done that since the node started.
-        was_intact: Mutex<Option<bool>>,
+        was_intact: PlainLock<Option<bool>>,
     },
     /// Stands for a snapshot whose files are lost, for this reason.
     Lost(String),
@@ -102,7 +102,7 @@ enum Location {
 
 impl Location {
     fn on_disk(files: &Arc<dyn ChunkFiles>, was_intact: Option<bool>) -> Location {
-        Location::Disk { files: Arc::clone(files), was_intact: Mutex::new(was_intact) }
+        Location::Disk { files: Arc::clone(files), was_intact: PlainLock::new(was_intact) }
     }
 }
 
@@ -187,11 +187,11 @@ struct ChunkStoreState {
     mean: usize,
     /// May wait for the disk, so the task that owns the node never uses it.
     known: SharedFiles<ChunkName, SnapshotChunk>,
-    chunks: Mutex<Chunks>,
+    chunks: PlainLock<Chunks>,
     /// The bytes of all chunks, unused ones too.
-    bytes: AtomicU64,
+    bytes: PlainNumber,
     /// How many damaged files were replaced that nobody had found before.
-    healed: AtomicU64,
+    healed: PlainNumber,
     /// All files of the storage that owns this store.
     owner: OnceLock<Weak<dyn StoredFiles>>,
 }
@@ -254,9 +254,9 @@ impl ChunkStore {
             files,
             mean,
             known,
-            chunks: Mutex::new(chunks),
+            chunks: PlainLock::new(chunks),
             bytes,
-            healed: AtomicU64::new(0),
+            healed: PlainNumber::new(0),
             owner: OnceLock::new(),
         }))
     }

@@ -1,6 +1,8 @@
 //! Accounts for the space on a node's disk. The threads that write measure it, so the driver never waits.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::runtime::lock::{PlainFlag, PlainNumber};
 
 /// Each segment of the log stays open. The segments may take this part of the process's limit of open files.
 /// The server gives half of that limit to its clients, and almost a quarter to other purposes.
@@ -34,22 +36,22 @@ pub(crate) struct Space {
     /// The length of a segment of the log.
     pub(crate) segment: u64,
     /// `u64::MAX` if the file system does not say.
-    free: AtomicU64,
-    reserved: AtomicU64,
+    free: PlainNumber,
+    reserved: PlainNumber,
     /// The size of the latest snapshot.
-    pub(crate) state: AtomicU64,
+    pub(crate) state: PlainNumber,
     /// The commands that wait for the log writer.
-    pub(crate) queued: AtomicU64,
+    pub(crate) queued: PlainNumber,
     /// All that the log has ever had in this process.
-    pub(crate) logged: AtomicU64,
+    pub(crate) logged: PlainNumber,
     /// The segments that the log has now.
-    pub(crate) log: AtomicU64,
+    pub(crate) log: PlainNumber,
     /// The bytes of the log's files that hold no entries yet: spare segments, and the rest of the last one.
-    pub(crate) unfilled: AtomicU64,
+    pub(crate) unfilled: PlainNumber,
     /// The bytes of as many segments as may be open.
-    most_log: AtomicU64,
+    most_log: PlainNumber,
     /// Whether a snapshot has become obsolete, whose chunks may still be on the disk.
-    pub(crate) has_garbage: AtomicBool,
+    pub(crate) has_garbage: PlainFlag,
 }
 
 impl Space {

@@ -5,12 +5,13 @@ use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::thread;
 
 use fastcdc::v2020::FastCDC;
 
 use crate::runtime::background::{BYTES_PER_PAUSE, pause};
+use crate::runtime::lock::PlainFlag;
 use crate::storage::chunks::{ChunkName, ChunkStore, SnapshotChunk};
 
 /// Snapshots with more bytes than this in memory are freed on another thread. It takes a while, and the last
@@ -32,7 +33,7 @@ struct ChunkList {
 
 /// Tells the driver that a reader could not read a snapshot. Unlike the snapshot, it keeps no chunk.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DamageReport(Arc<AtomicBool>);
+pub(crate) struct DamageReport(Arc<PlainFlag>);
 
 impl DamageReport {
     pub(crate) fn report(&self) {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// The time between the beginnings of two attempts, unless the first fails sooner.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -36,9 +36,9 @@ pub(crate) struct Dialed {
 
 /// Remembers the look-ups of one peer's names.
 pub(crate) struct Dialer {
-    names: Mutex<BTreeMap<String, Name>>,
+    names: PlainLock<BTreeMap<String, Name>>,
     /// Where the peer has last answered. It comes first among the addresses of its name.
-    proven: Mutex<Option<SocketAddr>>,
+    proven: PlainLock<Option<SocketAddr>>,
     look_up: LookUp,
     patience: Duration,
 }
@@ -72,7 +72,12 @@ impl Dialer {
     pub(crate) fn new(patience: Duration) -> Arc<Dialer> {
         let look_up: LookUp =
             |name| Box::pin(async { Ok(tokio::net::lookup_host(name).await?.collect()) });
-        Arc::new(Dialer { names: Mutex::default(), proven: Mutex::default(), look_up, patience })
+        Arc::new(Dialer {
+            names: PlainLock::default(),
+            proven: PlainLock::default(),
+            look_up,
+            patience,
+        })
     }
 
     /// The peer has answered at this socket.
@@ -220,7 +225,7 @@ mod tests {
                 Ok(name.split(' ').filter_map(|address| address.parse().ok()).collect())
             })
         };
-        Arc::new(Dialer { names: Mutex::default(), proven: Mutex::default(), look_up, patience })
+        Arc::new(Dialer { names: PlainLock::default(), proven: PlainLock::default(), look_up, patience })
     }
 
     async fn live() -> io::Result<(TcpListener, SocketAddr)> {

@@ -4,7 +4,6 @@
 //! each new connection works until its first large packet. Only the repetition shows that trouble.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
@@ -15,7 +14,7 @@ use super::fault::Fault;
 use super::greeting::Purpose;
 use super::log_limit::Reminder;
 use super::trouble::{LinkTrouble, TroubleKind};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// A streak is trouble once it has this many failures, and has lasted longer than a short outage.
 const REPEATS: u32 = 3;
@@ -41,7 +40,7 @@ pub(crate) struct Failures {
     me: NodeId,
     silence: Duration,
     /// Has only channels of known nodes, so strangers cannot fill it.
-    streaks: Mutex<BTreeMap<Channel, Streak>>,
+    streaks: PlainLock<BTreeMap<Channel, Streak>>,
 }
 
 /// Failures of one channel that have followed each other closely.
@@ -56,7 +55,7 @@ struct Streak {
 
 impl Failures {
     pub(crate) fn new(me: NodeId, silence: Duration) -> Failures {
-        Failures { me, silence, streaks: Mutex::default() }
+        Failures { me, silence, streaks: PlainLock::default() }
     }
 
     /// Whether a failure of this length is more than a short outage.

@@ -9,20 +9,20 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use tokio::sync::oneshot;
 
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 
 /// The places of all half-open connections.
 pub(crate) struct HalfOpen {
     most: usize,
     /// The next connection's number. No number is used twice, because an evicted connection frees
     /// its number late. The lowest number is the oldest connection.
-    next: AtomicU64,
-    taken: Mutex<BTreeMap<u64, SlotHolder>>,
+    next: PlainNumber,
+    taken: PlainLock<BTreeMap<u64, SlotHolder>>,
 }
 
 /// What is known about the connection that has a place.
@@ -42,7 +42,7 @@ pub(crate) struct HandshakeSlot {
 
 impl HalfOpen {
     pub(crate) fn new(most: usize) -> HalfOpen {
-        HalfOpen { most: most.max(1), next: AtomicU64::new(0), taken: Mutex::default() }
+        HalfOpen { most: most.max(1), next: PlainNumber::new(0), taken: PlainLock::default() }
     }
 
     /// Gives a place to a new connection. If there are too many, another connection loses its

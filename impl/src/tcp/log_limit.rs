@@ -1,19 +1,18 @@
 //! Limits how much strangers and lasting failures write into a node's log. Anyone who can reach the
 //! node's port can cause one line with each connection.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// The maximum number of lines in each window.
 const LINES: u32 = 10;
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// Counts the lines of the current window.
-pub(crate) struct LogLimit(Mutex<LogPeriod>);
+pub(crate) struct LogLimit(PlainLock<LogPeriod>);
 
 struct LogPeriod {
     since: Instant,
@@ -23,7 +22,7 @@ struct LogPeriod {
 
 impl Default for LogLimit {
     fn default() -> LogLimit {
-        LogLimit(Mutex::new(LogPeriod { since: Instant::now(), lines: 0, suppressed: 0 }))
+        LogLimit(PlainLock::new(LogPeriod { since: Instant::now(), lines: 0, suppressed: 0 }))
     }
 }
 

@@ -4,8 +4,8 @@
 //! still fill the buffers of TCP, and the next heartbeat would wait behind it.
 
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
@@ -32,7 +32,7 @@ use super::snapshot;
 use super::status::{LinkState, PeerStatus, SnapshotTransfer};
 use super::trouble::{LinkTrouble, TroubleKind};
 use super::wire_error::WireError;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::runtime::task::panics;
 use crate::storage::record::Payload;
 use crate::telemetry::traffic::{Moved, PeerTraffic};
@@ -43,7 +43,7 @@ use crate::transport::inbox::Weighed;
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
     /// The address of the connection, or the most promising one if there is no connection.
-    address: Mutex<String>,
+    address: PlainLock<String>,
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) process: PeerProcess,
     packets: SendQueue<Packet>,
@@ -51,11 +51,11 @@ pub(crate) struct Peer {
     pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
     link: watch::Sender<LinkState>,
     /// Since when a missing connection for packets, in either direction, counts as an outage.
-    outage_clock: Mutex<Instant>,
+    outage_clock: PlainLock<Instant>,
     /// The address that the last connection was opened to. No handshake has confirmed it.
-    reached_at: Mutex<Option<IpAddr>>,
-    sent: AtomicU64,
-    unsendable: AtomicU64,
+    reached_at: PlainLock<Option<IpAddr>>,
+    sent: PlainNumber,
+    unsendable: PlainNumber,
 }
 
 impl Peer {
@@ -67,17 +67,17 @@ impl Peer {
     ) -> Peer {
         Peer {
             id,
-            address: Mutex::new(address),
+            address: PlainLock::new(address),
             dialer: Dialer::new(shared.limits.connect_patience),
             process: PeerProcess::new(id),
             packets: SendQueue::new(&shared.limits),
             letters: SendQueue::new(&shared.limits),
             snapshot,
             link: watch::Sender::new(LinkState::Connecting),
-            outage_clock: Mutex::new(Instant::now()),
-            reached_at: Mutex::default(),
-            sent: AtomicU64::new(0),
-            unsendable: AtomicU64::new(0),
+            outage_clock: PlainLock::new(Instant::now()),
+            reached_at: PlainLock::default(),
+            sent: PlainNumber::new(0),
+            unsendable: PlainNumber::new(0),
         }
     }
 
@@ -359,7 +359,7 @@ async fn send_queued<T: Weighed>(
 ) -> Fault {
     let limits = &shared.limits;
     let (reader, mut writer) = tokio::io::split(link.stream);
-    let heard = AtomicU64::new(0);
+    let heard = PlainNumber::new(0);
     let answers = count_pongs(FrameReader::new(reader, link.version, 0, None), &heard);
     tokio::pin!(answers);
 
@@ -452,7 +452,7 @@ fn put_letter(
 }
 
 /// Counts the pongs until the connection ends. The peer sends them without being asked.
-async fn count_pongs<R>(mut frames: FrameReader<R>, heard: &AtomicU64) -> Fault
+async fn count_pongs<R>(mut frames: FrameReader<R>, heard: &PlainNumber) -> Fault
 where
     R: tokio::io::AsyncRead + Unpin,
 {
@@ -471,7 +471,7 @@ pub(crate) async fn write(
     bytes: &[u8],
     patience: Duration,
 ) -> Result<(), Fault> {
-    write_to(writer, bytes, patience, &AtomicU64::new(0)).await
+    write_to(writer, bytes, patience, &PlainNumber::new(0)).await
 }
 
 /// Like [`write`], but the peer may accept nothing for longer, as long as `heard` grows.
@@ -479,7 +479,7 @@ async fn write_to(
     writer: &mut (impl AsyncWrite + Unpin),
     mut bytes: &[u8],
     patience: Duration,
-    heard: &AtomicU64,
+    heard: &PlainNumber,
 ) -> Result<(), Fault> {
     loop {
         let before = heard.load(Ordering::Relaxed);

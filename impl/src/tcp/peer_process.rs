@@ -4,7 +4,6 @@
 //! answers there. Silence is no such sign, and nor is a refused handshake or certificate: a process has answered then.
 
 use std::io::ErrorKind;
-use std::sync::Mutex;
 
 use quorate_spec::NodeId;
 use tokio::time::timeout;
@@ -13,12 +12,12 @@ use super::dialer::Dialed;
 use super::greeting::Purpose;
 use super::identity::Incarnation;
 use super::shared::TransportState;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// What the attempts to connect have shown of a peer's process.
 pub(crate) struct PeerProcess {
     peer: NodeId,
-    seen: Mutex<Seen>,
+    seen: PlainLock<Seen>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,7 +63,7 @@ impl Vacancy {
 
 impl PeerProcess {
     pub(crate) fn new(peer: NodeId) -> PeerProcess {
-        PeerProcess { peer, seen: Mutex::new(Seen::Nothing) }
+        PeerProcess { peer, seen: PlainLock::new(Seen::Nothing) }
     }
 
     pub(crate) fn is_gone(&self) -> bool {

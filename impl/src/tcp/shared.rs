@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard};
 
 use quorate_spec::NodeId;
 use quorate_sync::Seats;
@@ -24,7 +24,7 @@ use super::status::Heard;
 use super::tls::Security;
 use crate::peers::addresses::Addresses;
 use crate::peers::{AddressBook, Register};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::storage::ChunkStore;
 use crate::storage::record::Payload;
 use crate::transport::Packet;
@@ -59,7 +59,7 @@ pub(crate) struct TransportState {
     pub(crate) chunks: ChunkStore,
     pub(crate) transfers: TransferPermits,
     pub(crate) receiving: Receiving,
-    pub(crate) peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
+    pub(crate) peers: PlainLock<BTreeMap<NodeId, Arc<Peer>>>,
     pub(crate) visits: Visits,
     pub(crate) failures: Failures,
     /// Places for connections from nodes whose address is unknown.
@@ -106,11 +106,11 @@ impl TransportState {
 /// The nodes that have connected to this one, and the refused connections.
 #[derive(Default)]
 pub(crate) struct Visits {
-    heard: Mutex<BTreeMap<NodeId, Heard>>,
+    heard: PlainLock<BTreeMap<NodeId, Heard>>,
     /// The snapshot bytes of known nodes whose connection for packets has not opened yet.
-    early_bytes: Mutex<BTreeMap<NodeId, u64>>,
-    turned_away: AtomicU64,
-    last_turned_away: Mutex<Option<(SocketAddr, Fault)>>,
+    early_bytes: PlainLock<BTreeMap<NodeId, u64>>,
+    turned_away: PlainNumber,
+    last_turned_away: PlainLock<Option<(SocketAddr, Fault)>>,
 }
 
 impl Visits {

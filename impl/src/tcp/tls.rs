@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use quorate_spec::NodeId;
@@ -29,7 +29,7 @@ use super::credentials::{Credentials, has_name};
 use super::identity::ClusterId;
 use super::trust::Trust;
 use super::trusted_stream::TrustedStream;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// Whether connections are encrypted. It must be the same on all nodes.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ pub enum Security {
 /// This node's certificate and key, and the authority that it trusts. Clones share them, so
 /// [`Tls::reload`] reaches a running node.
 #[derive(Clone)]
-pub struct Tls(Arc<Mutex<TlsState>>);
+pub struct Tls(Arc<PlainLock<TlsState>>);
 
 struct TlsState {
     /// Each open connection follows the changes.
@@ -92,7 +92,7 @@ impl Tls {
     pub fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Tls, TlsError> {
         let credentials = Credentials::from_pem(Trust::from_pem(authority)?.into(), chain, key)?;
         let credentials = watch::Sender::new(Arc::new(credentials));
-        Ok(Tls(Arc::new(Mutex::new(TlsState { credentials, names: BTreeSet::new() }))))
+        Ok(Tls(Arc::new(PlainLock::new(TlsState { credentials, names: BTreeSet::new() }))))
     }
 
     /// Replaces the files of [`Tls::from_pem`] while the node runs: first [the authority](Tls::reload_authority),

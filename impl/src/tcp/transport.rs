@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::{Configuration, NodeId};
@@ -34,7 +34,7 @@ use super::{incoming, introductions};
 use crate::peers::addresses::Addresses;
 use crate::peers::{AddressBook, Register};
 use crate::runtime::limits::LimitsError;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::runtime::task::{AbortOnDrop, panics};
 use crate::storage::ChunkStore;
 use crate::storage::record::Payload;
@@ -104,7 +104,7 @@ pub struct Arrivals {
 /// A transport that connects nodes over TCP. Dropping it closes all connections.
 pub struct TcpTransport {
     shared: Arc<TransportState>,
-    root: Mutex<Option<JoinHandle<()>>>,
+    root: PlainLock<Option<JoinHandle<()>>>,
 }
 
 impl TcpTransport {
@@ -186,7 +186,7 @@ impl TcpTransport {
             chunks,
             transfers: TransferPermits::default(),
             receiving: Receiving::default(),
-            peers: Mutex::default(),
+            peers: PlainLock::default(),
             visits: Visits::default(),
             failures: Failures::new(id, limits.silence),
             strangers: Arc::new(Semaphore::new(limits.connections)),
@@ -200,7 +200,7 @@ impl TcpTransport {
             while panics(state.me.id, "accepting peers", run(&state, &listener, &mut tasks)).await {
             }
         });
-        let root = Mutex::new(Some(root));
+        let root = PlainLock::new(Some(root));
         Ok((TcpTransport { shared, root }, Arrivals { packets, letters }))
     }
 

@@ -2,8 +2,8 @@
 //! works while the part hangs.
 
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_spec::Instant;
@@ -11,7 +11,7 @@ use quorate_sync::MachineProgress;
 use thiserror::Error;
 
 use crate::runtime::clock::Clock;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainSize, lock};
 
 /// Why a node does not work properly, even with a healthy cluster around it. A stuck part may recover by itself. See
 /// [`Builder::stuck_after`](crate::Builder::stuck_after).
@@ -48,8 +48,8 @@ pub(crate) struct Stalls {
     pub(crate) patience: Duration,
     pub(crate) progress: MachineProgress,
     /// The entries that the state machine is applying in one call.
-    pub(crate) entries_in_call: AtomicUsize,
-    waits: Mutex<Waits>,
+    pub(crate) entries_in_call: PlainSize,
+    waits: PlainLock<Waits>,
 }
 
 /// `VitalsWatch` is promised to be unwind-safe. It only reads the clock.
@@ -70,8 +70,8 @@ impl Stalls {
             clock,
             patience,
             progress: MachineProgress::default(),
-            entries_in_call: AtomicUsize::new(0),
-            waits: Mutex::default(),
+            entries_in_call: PlainSize::new(0),
+            waits: PlainLock::default(),
         }
     }
 

@@ -21,7 +21,7 @@ use crate::telemetry::vitals::Vitals;
 type Label = [(&'static str, &'static str); 1];
 
 /// A gauge in seconds.
-type Seconds = Gauge<f64, std::sync::atomic::AtomicU64>;
+type Seconds = Gauge<f64, crate::runtime::lock::PlainNumber>;
 
 /// The metrics that the node's threads update. The others come from a [`Sample`] when the text is
 /// rendered.

@@ -1,19 +1,20 @@
 //! Counts and times the syncs of the log, which dominate the cost of a commit.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prometheus_client::metrics::histogram::Histogram;
 
+use crate::runtime::lock::PlainNumber;
 use crate::telemetry::metrics::latencies;
 
 /// Counts the groups of writes synced since the storage was opened. Clones share the same counters.
 /// Snapshots are not counted, because their files are synced separately.
 #[derive(Clone, Debug)]
 pub struct Syncs {
-    count: Arc<AtomicU64>,
-    padding: Arc<AtomicU64>,
+    count: Arc<PlainNumber>,
+    padding: Arc<PlainNumber>,
     seconds: Histogram,
 }
 

@@ -1,11 +1,12 @@
 //! Shows the current condition of a node: role, term, leader and log positions.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use quorate_spec::{Index, Node, NodeId, RoleName, Term};
 use tokio::sync::watch;
 
+use crate::runtime::lock::PlainFlag;
 use crate::telemetry::health::{Stalls, Unhealthy};
 
 /// The condition of a node at one moment.
@@ -61,7 +62,7 @@ pub struct VitalsWatch {
     pub(crate) applied: watch::Receiver<Index>,
     pub(crate) stalls: Arc<Stalls>,
     /// Only a typed machine sets this.
-    pub(crate) snapshot_has_failed: Arc<AtomicBool>,
+    pub(crate) snapshot_has_failed: Arc<PlainFlag>,
 }
 
 impl VitalsWatch {

@@ -7,12 +7,13 @@
 //! inbox is dropped, nobody waits for it any more.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use quorate_spec::NodeId;
 use thiserror::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
+use crate::runtime::lock::PlainSize;
 use crate::storage::record::Payload;
 use crate::transport::Packet;
 
@@ -80,7 +81,7 @@ pub struct InboxSender<T> {
 /// Shows how full an inbox is. Clones show the same inbox.
 #[derive(Clone, Debug)]
 pub struct Level {
-    items: Arc<AtomicUsize>,
+    items: Arc<PlainSize>,
     room: Arc<Semaphore>,
     bytes: u32,
 }
@@ -103,7 +104,7 @@ pub(crate) struct Reservation(OwnedSemaphorePermit);
 /// The place of an item in the inbox. Dropping it frees the place.
 #[derive(Debug)]
 struct InboxSlot {
-    items: Arc<AtomicUsize>,
+    items: Arc<PlainSize>,
     _bytes: OwnedSemaphorePermit,
 }
 

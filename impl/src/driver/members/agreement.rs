@@ -1,14 +1,14 @@
 //! Keeps a node safe among peers with other settings. It only takes things away that the protocol may lose
 //! anyway: a peer's packets, and the lease.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use quorate_spec::{Envelope, Instant, Node, NodeId};
 
 use crate::peers::promise::confirmed::ConfirmedPromises;
 use crate::peers::promise::{PromiseAction, PromiseEvent};
 use crate::peers::{AddressBook, Standing};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::runtime::safeguards::Safeguard;
 
 /// The driver's copy of what the peers have said. A peer names its settings before its first packet.
@@ -18,12 +18,12 @@ pub(crate) struct PeerAgreement {
     changes: u64,
     pub(super) standing: Standing,
     /// What the peers without a handshake have said in letters. `None` for a node without leases.
-    pub(super) confirmed: Option<Arc<Mutex<ConfirmedPromises>>>,
+    pub(super) confirmed: Option<Arc<PlainLock<ConfirmedPromises>>>,
 }
 
 impl PeerAgreement {
     pub(crate) fn new(book: Option<AddressBook>, confirmed: Option<ConfirmedPromises>) -> Self {
-        let confirmed = confirmed.map(|it| Arc::new(Mutex::new(it)));
+        let confirmed = confirmed.map(|it| Arc::new(PlainLock::new(it)));
         PeerAgreement { book, changes: 0, standing: Standing::default(), confirmed }
     }
 

@@ -4,7 +4,7 @@ mod agreement;
 mod old_copies;
 mod removal;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use quorate_spec::{Envelope, Instant, Message, Node, Params};
 
@@ -14,6 +14,7 @@ use self::removal::RemovalWatch;
 use crate::peers::AddressBook;
 use crate::peers::admission::Ruling;
 use crate::peers::promise::confirmed::ConfirmedPromises;
+use crate::runtime::lock::PlainLock;
 use crate::runtime::members::Members;
 
 /// What the driver knows of the members, beyond the protocol's configuration.
@@ -44,7 +45,7 @@ impl MemberWatch {
     }
 
     /// Where the peers' letters about their promises go. `None` if the node needs none.
-    pub(crate) fn confirmed_promises(&self) -> Option<Arc<Mutex<ConfirmedPromises>>> {
+    pub(crate) fn confirmed_promises(&self) -> Option<Arc<PlainLock<ConfirmedPromises>>> {
         self.agreement.confirmed.clone()
     }
 

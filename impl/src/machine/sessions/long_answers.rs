@@ -5,18 +5,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use quorate_spec::EntryId;
 use quorate_sync::SessionWindow;
 
 use super::{CommandName, SessionId};
 use crate::machine::{Applied, Response};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// The sessions that this node has opened, and that still exist.
 #[derive(Default)]
-pub(crate) struct LongAnswers(Mutex<BTreeMap<SessionId, Weak<SessionWindow<Applied>>>>);
+pub(crate) struct LongAnswers(PlainLock<BTreeMap<SessionId, Weak<SessionWindow<Applied>>>>);
 
 /// The session gets its long answers until this value is dropped.
 pub(crate) struct AnswerSubscription {

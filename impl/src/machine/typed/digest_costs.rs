@@ -3,11 +3,10 @@
 //! Writes wait for a clone, and they wait for a hash in place. A clone of plain collections takes about as long as
 //! their hash, and must then be hashed and freed too. A clone of an `Arc` or of a persistent map costs almost nothing.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::runtime::clock::processor_time_of;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// A shorter clone is not worth saving, and its time is mostly noise.
 const SHORTEST_CLONE: Duration = Duration::from_millis(1);
@@ -17,8 +16,8 @@ const LONGEST_WAIT: f64 = 1.5;
 /// The processor time of the latest clone and of the latest hash. Both are zero on a system that does not measure it.
 #[derive(Default)]
 pub(super) struct DigestCosts {
-    clone: Mutex<Duration>,
-    hash: Mutex<Duration>,
+    clone: PlainLock<Duration>,
+    hash: PlainLock<Duration>,
 }
 
 impl DigestCosts {

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use quorate_spec::EntryId;
@@ -19,6 +19,7 @@ use super::{SharedValue, State, encoding};
 use crate::machine::comparison::Digest;
 use crate::machine::level::ClusterLevel;
 use crate::runtime::host::off_runtime;
+use crate::runtime::lock::{PlainFlag, TaskTurn};
 
 /// Writes a captured state.
 pub(crate) type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
@@ -39,13 +40,13 @@ pub(super) struct TypedFlags {
     /// The last entry that a salvage has applied to the value.
     salvaged: OnceLock<EntryId>,
     /// Release 5 may have written the next entries. False for a machine outside of a node.
-    pub(super) beside_release_5: AtomicBool,
+    pub(super) beside_release_5: PlainFlag,
     pub(super) stage: ValueStage,
     /// The value could not be encoded for the node's last snapshot.
-    pub(super) snapshot_has_failed: Arc<AtomicBool>,
+    pub(super) snapshot_has_failed: Arc<PlainFlag>,
     pub(super) digest_costs: DigestCosts,
     /// Lets one task at a time propose the first state.
-    first_state_turn: tokio::sync::Mutex<()>,
+    first_state_turn: TaskTurn,
 }
 
 impl TypedParts {
@@ -111,7 +112,7 @@ impl TypedParts {
     }
 
     /// Is true while the node's last snapshot has failed.
-    pub(crate) fn failure_flag(&self) -> Arc<AtomicBool> {
+    pub(crate) fn failure_flag(&self) -> Arc<PlainFlag> {
         Arc::clone(&self.value.flags().snapshot_has_failed)
     }
 

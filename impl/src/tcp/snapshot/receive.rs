@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use quorate_spec::{EntryId, Envelope, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -11,7 +11,7 @@ use tracing::{Instrument, debug, info, info_span, warn};
 
 use super::{ATTEMPTS, NAMED_AT_ONCE, Offer, missing};
 use crate::runtime::background::TransferPauses;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::storage::chunks::{ChunkName, ChunkStore, SnapshotChunk};
 use crate::storage::state::StateBytes;
 use crate::tcp::codec;
@@ -307,7 +307,7 @@ fn ended(_: JoinError) -> Fault {
 
 /// The snapshots that are being received, by their senders.
 #[derive(Default)]
-pub(crate) struct Receiving(Mutex<BTreeMap<NodeId, Moved>>);
+pub(crate) struct Receiving(PlainLock<BTreeMap<NodeId, Moved>>);
 
 /// Shows a transfer until it is dropped. Each node has only one connection for snapshots.
 struct ReceivingGuard<'a> {

@@ -1,7 +1,7 @@
 //! Sends snapshots.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_spec::EntryId;
@@ -14,7 +14,7 @@ use super::Offer;
 use super::chunks::{ChunkSender, RateLimiter};
 use super::window::Window;
 use crate::runtime::background::TransferPauses;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::storage::state::StateBytes;
 use crate::tcp::backoff::Backoff;
 use crate::tcp::codec;
@@ -34,10 +34,10 @@ use crate::transport::Packet;
 #[derive(Default)]
 pub(crate) struct OutgoingSnapshot {
     wanted: watch::Sender<Option<Arc<Packet>>>,
-    moved: AtomicU64,
-    transfer: Mutex<Option<SnapshotTransfer>>,
+    moved: PlainNumber,
+    transfer: PlainLock<Option<SnapshotTransfer>>,
     /// When a snapshot was last put here, or some of it was sent.
-    touched: Mutex<Option<Instant>>,
+    touched: PlainLock<Option<Instant>>,
 }
 
 impl OutgoingSnapshot {

@@ -15,8 +15,8 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem::DropGuard;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use quorate_spec::{EntryId, NodeId, ReadView, Term};
@@ -32,7 +32,7 @@ use crate::machine::level::ClusterLevel;
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::Proposer;
 use crate::runtime::limits::Limits;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::runtime::members::Members;
 use crate::runtime::stopped::Stopped;
 use crate::runtime::task::panics;
@@ -63,10 +63,10 @@ pub(crate) struct Forwarder {
 }
 
 struct ForwardedProposals {
-    next: AtomicU64,
+    next: PlainNumber,
     room: Semaphore,
     /// The waiting clients by ticket.
-    waiting: Mutex<BTreeMap<u64, ForwardedProposal>>,
+    waiting: PlainLock<BTreeMap<u64, ForwardedProposal>>,
 }
 
 /// A client that waits for the outcome of a forwarded command.
@@ -168,9 +168,9 @@ impl Forwarder {
     ) -> Forwarder {
         let OwnNode { id, proposer, view, members, outcomes, standing, known } = node;
         let shared = ForwardedProposals {
-            next: AtomicU64::new(first),
+            next: PlainNumber::new(first),
             room: Semaphore::new(limits.forwarded_proposals),
-            waiting: Mutex::default(),
+            waiting: PlainLock::default(),
         };
         let forwarder = Forwarder {
             transport,

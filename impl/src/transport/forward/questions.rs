@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::mem::DropGuard;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::letter::Letter;
 use super::send_and_watch;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::runtime::stopped::Stopped;
 use crate::storage::record::Payload;
 use crate::transport::Transport;
@@ -68,10 +68,10 @@ type OpenQuestions = BTreeMap<u64, (NodeId, oneshot::Sender<Vec<u8>>)>;
 
 /// The questions to and from other nodes.
 pub(super) struct Questions {
-    next: AtomicU64,
-    waiting: Mutex<OpenQuestions>,
+    next: PlainNumber,
+    waiting: PlainLock<OpenQuestions>,
     /// This node's program, if it answers questions.
-    program: Mutex<Option<mpsc::Sender<Question>>>,
+    program: PlainLock<Option<mpsc::Sender<Question>>>,
     /// A place for each question of another node, until the answer is sent.
     places: Arc<Semaphore>,
 }
@@ -80,9 +80,9 @@ impl Questions {
     /// Tickets start at `first`, as for [`Forwarder`](super::Forwarder::start).
     pub(super) fn new(first: u64) -> Questions {
         Questions {
-            next: AtomicU64::new(first),
-            waiting: Mutex::default(),
-            program: Mutex::default(),
+            next: PlainNumber::new(first),
+            waiting: PlainLock::default(),
+            program: PlainLock::default(),
             places: Arc::new(Semaphore::new(MOST)),
         }
     }
