@@ -3,7 +3,6 @@
 use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use quorate_spec::{EntryId, Index};
 use quorate_sync::{MachineProgress, Published};
@@ -115,13 +114,13 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             let entries = pace.entries(began).min(batch.len());
             let rest = batch.split_off(entries);
 
-            self.stalls.entries_in_call.store(entries, Ordering::Release);
+            self.stalls.progress.begin_call(entries);
             self.apply_and_answer(batch)?;
             pace.applied(entries, began, self.stalls.clock.now());
             batch = rest;
         }
 
-        self.stalls.entries_in_call.store(0, Ordering::Release);
+        self.stalls.progress.begin_call(0);
         self.pace = Some(pace);
         Ok(())
     }

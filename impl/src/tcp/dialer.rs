@@ -225,7 +225,12 @@ mod tests {
                 Ok(name.split(' ').filter_map(|address| address.parse().ok()).collect())
             })
         };
-        Arc::new(Dialer { names: PlainLock::default(), proven: PlainLock::default(), look_up, patience })
+        Arc::new(Dialer {
+            names: PlainLock::default(),
+            proven: PlainLock::default(),
+            look_up,
+            patience,
+        })
     }
 
     async fn live() -> io::Result<(TcpListener, SocketAddr)> {

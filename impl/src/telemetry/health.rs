@@ -3,7 +3,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_spec::Instant;
@@ -11,7 +10,7 @@ use quorate_sync::MachineProgress;
 use thiserror::Error;
 
 use crate::runtime::clock::Clock;
-use crate::runtime::lock::{PlainLock, PlainSize, lock};
+use crate::runtime::lock::{PlainLock, lock};
 
 /// Why a node does not work properly, even with a healthy cluster around it. A stuck part may recover by itself. See
 /// [`Builder::stuck_after`](crate::Builder::stuck_after).
@@ -47,8 +46,6 @@ pub(crate) struct Stalls {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) patience: Duration,
     pub(crate) progress: MachineProgress,
-    /// The entries that the state machine is applying in one call.
-    pub(crate) entries_in_call: PlainSize,
     waits: PlainLock<Waits>,
 }
 
@@ -70,7 +67,6 @@ impl Stalls {
             clock,
             patience,
             progress: MachineProgress::default(),
-            entries_in_call: PlainSize::new(0),
             waits: PlainLock::default(),
         }
     }
@@ -106,11 +102,11 @@ impl Stalls {
     /// For how long the state machine is stuck, if it is.
     pub(crate) fn of_machine(&self, now: Instant) -> Option<Duration> {
         let (since, progress) = lock(&self.waits).machine?;
-        let further = self.entries_in_call.load(Ordering::Acquire).saturating_sub(1);
+        let further = self.progress.stalled_call(progress)?.saturating_sub(1);
         let grace = (self.patience / PART_PER_ENTRY).saturating_mul(further as u32);
 
         let waited = self.overdue(since, now)?;
-        let is_stuck = waited - self.patience >= grace && progress == self.progress.get();
+        let is_stuck = waited - self.patience >= grace;
         if is_stuck { Some(waited) } else { None }
     }
 

@@ -10,12 +10,18 @@ use crate::promises::{KeepsPromises, Promises};
 #[derive(Debug)]
 pub struct MachineProgress<P = KeepsPromises> {
     count: AtomicU64,
+    /// The entries that the state machine is applying in one call.
+    entries_in_call: AtomicU64,
     promises: PhantomData<fn() -> P>,
 }
 
 impl<P> Default for MachineProgress<P> {
     fn default() -> Self {
-        MachineProgress { count: AtomicU64::new(0), promises: PhantomData }
+        MachineProgress {
+            count: AtomicU64::new(0),
+            entries_in_call: AtomicU64::new(0),
+            promises: PhantomData,
+        }
     }
 }
 
@@ -23,6 +29,18 @@ impl<P: Promises> MachineProgress<P> {
     /// Call this after publishing what the machine has applied.
     pub fn advance(&self) {
         self.count.fetch_add(1, Ordering::Release);
+    }
+
+    /// The machine's next call has so many entries, and may take longer for each.
+    pub fn begin_call(&self, entries: usize) {
+        self.entries_in_call.store(entries as u64, Ordering::Release);
+    }
+
+    /// The entries in the call that the machine has not finished since this count. `None` if it has gone on.
+    pub fn stalled_call(&self, count: u64) -> Option<u64> {
+        let early = (!P::READS_THE_CALL_FIRST).then(|| self.get());
+        let entries = self.entries_in_call.load(Ordering::Acquire);
+        (early.unwrap_or_else(|| self.get()) == count).then_some(entries)
     }
 
     /// The count so far.

@@ -58,6 +58,9 @@ pub trait Promises {
     /// The driver reads the state machine's progress before the applied index.
     #[doc(hidden)]
     const READS_PROGRESS_FIRST: bool = true;
+    /// The health check reads the size of the state machine's call before the machine's progress.
+    #[doc(hidden)]
+    const READS_THE_CALL_FIRST: bool = true;
     /// A connection takes its turn while no thread can remove its seat.
     #[doc(hidden)]
     const LINES_UP_UNDER_THE_LOCK: bool = true;

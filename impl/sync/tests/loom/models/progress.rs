@@ -28,6 +28,26 @@ fn a_last_entry<P: Promises + 'static>() {
     assert_ne!(awaited, Some(progress.get()), "an idle machine looks stuck");
 }
 
+/// A long call ends and a short one begins, while the health check looks.
+fn a_long_call<P: Promises + 'static>() {
+    let progress = Arc::new(MachineProgress::<P>::default());
+    progress.begin_call(100);
+    let shared = Arc::clone(&progress);
+    let check = thread::spawn(move || shared.stalled_call(0));
+
+    progress.advance();
+    progress.begin_call(1);
+
+    let entries = check.join().expect("it does not panic");
+    assert!(matches!(entries, None | Some(100)), "a long call gets the patience of a short one");
+}
+
+struct ReadsTheCallLast;
+
+impl Promises for ReadsTheCallLast {
+    const READS_THE_CALL_FIRST: bool = false;
+}
+
 struct ReadsProgressLast;
 
 impl Promises for ReadsProgressLast {
@@ -38,4 +58,10 @@ impl Promises for ReadsProgressLast {
 fn a_machine_that_has_just_finished_never_looks_stuck() {
     holds("progress", None, 3, a_last_entry::<KeepsPromises>);
     finds("progress last", "looks stuck", None, a_last_entry::<ReadsProgressLast>);
+}
+
+#[test]
+fn a_long_call_keeps_its_patience_until_it_has_ended() {
+    holds("long call", None, 3, a_long_call::<KeepsPromises>);
+    finds("call last", "patience of a short", None, a_long_call::<ReadsTheCallLast>);
 }
