@@ -3,10 +3,9 @@
 use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use quorate_spec::{EntryId, Index};
-use quorate_sync::Published;
+use quorate_sync::{MachineProgress, Published};
 use tokio::sync::watch;
 use tracing::{error, warn};
 
@@ -24,7 +23,7 @@ use crate::machine::{Applied, StateMachine};
 use crate::runtime::clock::span;
 use crate::runtime::host::NodeHost;
 use crate::storage::record::MachineState;
-use crate::telemetry::health::{MachineProgress, Stalls};
+use crate::telemetry::health::Stalls;
 
 /// Whether a peer's wish for a snapshot with data is open.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -115,13 +114,13 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             let entries = pace.entries(began).min(batch.len());
             let rest = batch.split_off(entries);
 
-            self.stalls.entries_in_call.store(entries, Ordering::Release);
+            self.stalls.progress.begin_call(entries);
             self.apply_and_answer(batch)?;
             pace.applied(entries, began, self.stalls.clock.now());
             batch = rest;
         }
 
-        self.stalls.entries_in_call.store(0, Ordering::Release);
+        self.stalls.progress.begin_call(0);
         self.pace = Some(pace);
         Ok(())
     }

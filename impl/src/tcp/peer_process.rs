@@ -4,7 +4,6 @@
 //! answers there. Silence is no such sign, and nor is a refused handshake or certificate: a process has answered then.
 
 use std::io::ErrorKind;
-use std::sync::Mutex;
 
 use quorate_spec::NodeId;
 use tokio::time::timeout;
@@ -13,12 +12,12 @@ use super::dialer::Dialed;
 use super::greeting::Purpose;
 use super::identity::Incarnation;
 use super::shared::TransportState;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// What the attempts to connect have shown of a peer's process.
 pub(crate) struct PeerProcess {
     peer: NodeId,
-    seen: Mutex<Seen>,
+    seen: PlainLock<Seen>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,7 +63,7 @@ impl Vacancy {
 
 impl PeerProcess {
     pub(crate) fn new(peer: NodeId) -> PeerProcess {
-        PeerProcess { peer, seen: Mutex::new(Seen::Nothing) }
+        PeerProcess { peer, seen: PlainLock::new(Seen::Nothing) }
     }
 
     pub(crate) fn is_gone(&self) -> bool {
@@ -99,12 +98,12 @@ impl PeerProcess {
     /// Whether the peer's own connection ends too. All its packets are in the inbox then. If that connection
     /// stays, the peer lives, and a firewall has refused the attempt.
     async fn has_stopped_sending(&self, shared: &TransportState) -> bool {
-        let connection = || shared.seats.connection(self.peer, Purpose::Messages);
-        if let Some(mut open) = connection() {
+        let seat = (self.peer, Purpose::Messages);
+        if let Some(end) = shared.seats.disconnection(seat) {
             // The next attempt looks again.
-            let _ = timeout(shared.limits.first_backoff, open.changed()).await;
+            let _ = timeout(shared.limits.first_backoff, end).await;
         }
-        connection().is_none()
+        !shared.seats.is_taken(seat)
     }
 
     fn report(&self, shared: &TransportState) {

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard};
 
 use quorate_spec::NodeId;
+use quorate_sync::Seats;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Semaphore, broadcast};
 
@@ -18,13 +19,12 @@ use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::Peer;
 use super::screen::PeerScreen;
-use super::seats::Seats;
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::Heard;
 use super::tls::Security;
 use crate::peers::addresses::Addresses;
 use crate::peers::{AddressBook, Register};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::storage::ChunkStore;
 use crate::storage::record::Payload;
 use crate::transport::Packet;
@@ -55,11 +55,11 @@ pub(crate) struct TransportState {
     /// Names each peer whose process is gone.
     pub(crate) lost_peers: broadcast::Sender<NodeId>,
     pub(crate) frame_budget: FrameBudget,
-    pub(crate) seats: Seats,
+    pub(crate) seats: Seats<(NodeId, Purpose)>,
     pub(crate) chunks: ChunkStore,
     pub(crate) transfers: TransferPermits,
     pub(crate) receiving: Receiving,
-    pub(crate) peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
+    pub(crate) peers: PlainLock<BTreeMap<NodeId, Arc<Peer>>>,
     pub(crate) visits: Visits,
     pub(crate) failures: Failures,
     /// Places for connections from nodes whose address is unknown.
@@ -105,11 +105,11 @@ impl TransportState {
 /// The nodes that have connected to this one, and the refused connections.
 #[derive(Default)]
 pub(crate) struct Visits {
-    heard: Mutex<BTreeMap<NodeId, Heard>>,
+    heard: PlainLock<BTreeMap<NodeId, Heard>>,
     /// The snapshot bytes of known nodes whose connection for packets has not opened yet.
-    early_bytes: Mutex<BTreeMap<NodeId, u64>>,
-    turned_away: AtomicU64,
-    last_turned_away: Mutex<Option<(SocketAddr, Fault)>>,
+    early_bytes: PlainLock<BTreeMap<NodeId, u64>>,
+    turned_away: PlainNumber,
+    last_turned_away: PlainLock<Option<(SocketAddr, Fault)>>,
 }
 
 impl Visits {

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::{Configuration, NodeId};
+use quorate_sync::Seats;
 use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, broadcast};
@@ -24,7 +25,6 @@ use super::limits::NetLimits;
 use super::log_limit::LogLimit;
 use super::peer::{self, Peer};
 use super::screen::PeerScreen;
-use super::seats::Seats;
 use super::shared::{TransportState, Visits};
 use super::snapshot::{Receiving, TransferPermits};
 use super::status::TransportStatus;
@@ -35,7 +35,7 @@ use crate::peers::addresses::Addresses;
 use crate::peers::founding::FoundingId;
 use crate::peers::{AddressBook, Register};
 use crate::runtime::limits::LimitsError;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::runtime::task::{AbortOnDrop, panics};
 use crate::storage::ChunkStore;
 use crate::storage::record::Payload;
@@ -105,7 +105,7 @@ pub struct Arrivals {
 /// A transport that connects nodes over TCP. Dropping it closes all connections.
 pub struct TcpTransport {
     shared: Arc<TransportState>,
-    root: Mutex<Option<JoinHandle<()>>>,
+    root: PlainLock<Option<JoinHandle<()>>>,
 }
 
 impl TcpTransport {
@@ -187,7 +187,7 @@ impl TcpTransport {
             chunks,
             transfers: TransferPermits::default(),
             receiving: Receiving::default(),
-            peers: Mutex::default(),
+            peers: PlainLock::default(),
             visits: Visits::default(),
             failures: Failures::new(id, limits.silence),
             strangers: Arc::new(Semaphore::new(limits.connections)),
@@ -201,7 +201,7 @@ impl TcpTransport {
             while panics(state.me.id, "accepting peers", run(&state, &listener, &mut tasks)).await {
             }
         });
-        let root = Mutex::new(Some(root));
+        let root = PlainLock::new(Some(root));
         Ok((TcpTransport { shared, root }, Arrivals { packets, letters }))
     }
 
@@ -349,11 +349,11 @@ impl Transport for TcpTransport {
 
     fn watch_connection(&self, with: NodeId) -> Option<Disconnection> {
         let mut there = self.shared.peer(with)?.letters.connection()?;
-        let mut back = self.shared.seats.connection(with, Purpose::Letters)?;
+        let back = self.shared.seats.disconnection((with, Purpose::Letters))?;
         Some(Box::pin(async move {
             tokio::select! {
                 _ = there.changed() => {}
-                _ = back.changed() => {}
+                () = back => {}
             }
         }))
     }

@@ -2,15 +2,15 @@
 //! works while the part hangs.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::Instant;
+use quorate_sync::MachineProgress;
 use thiserror::Error;
 
 use crate::runtime::clock::Clock;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// Why a node does not work properly, even with a healthy cluster around it. A stuck part may recover by itself. See
 /// [`Builder::stuck_after`](crate::Builder::stuck_after).
@@ -41,28 +41,12 @@ pub enum Unhealthy {
 /// Each further entry in a call of the state machine adds this part of the patience.
 const PART_PER_ENTRY: u32 = 50;
 
-/// Counts each call that the state machine has finished, and each part of a snapshot that it has read.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct MachineProgress(Arc<AtomicU64>);
-
-impl MachineProgress {
-    pub(crate) fn advance(&self) {
-        self.0.fetch_add(1, Ordering::Release);
-    }
-
-    fn get(&self) -> u64 {
-        self.0.load(Ordering::Acquire)
-    }
-}
-
 /// Since when each part of a node is waited for.
 pub(crate) struct Stalls {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) patience: Duration,
     pub(crate) progress: MachineProgress,
-    /// The entries that the state machine is applying in one call.
-    pub(crate) entries_in_call: AtomicUsize,
-    waits: Mutex<Waits>,
+    waits: PlainLock<Waits>,
 }
 
 /// `VitalsWatch` is promised to be unwind-safe. It only reads the clock.
@@ -83,8 +67,7 @@ impl Stalls {
             clock,
             patience,
             progress: MachineProgress::default(),
-            entries_in_call: AtomicUsize::new(0),
-            waits: Mutex::default(),
+            waits: PlainLock::default(),
         }
     }
 
@@ -96,17 +79,14 @@ impl Stalls {
         disk: Option<Instant>,
         has_unapplied: impl FnOnce() -> bool,
     ) {
-        // Read in this order, a machine that has just finished never looks stuck.
-        let progress = self.progress.get();
-        let has_unapplied = has_unapplied();
+        let awaited = self.progress.awaited(has_unapplied);
 
         let mut waits = lock(&self.waits);
-        let machine = match waits.machine {
-            _ if !has_unapplied => None,
+        let machine = awaited.map(|progress| match waits.machine {
             // Without progress, the earlier wait goes on.
-            Some((since, earlier)) if earlier == progress => Some((since, progress)),
-            _ => Some((now, progress)),
-        };
+            Some((since, earlier)) if earlier == progress => (since, progress),
+            _ => (now, progress),
+        });
         *waits = Waits { driver: Some(due), disk, machine, has_stopped: false };
     }
 
@@ -122,11 +102,11 @@ impl Stalls {
     /// For how long the state machine is stuck, if it is.
     pub(crate) fn of_machine(&self, now: Instant) -> Option<Duration> {
         let (since, progress) = lock(&self.waits).machine?;
-        let further = self.entries_in_call.load(Ordering::Acquire).saturating_sub(1);
+        let further = self.progress.stalled_call(progress)?.saturating_sub(1);
         let grace = (self.patience / PART_PER_ENTRY).saturating_mul(further as u32);
 
         let waited = self.overdue(since, now)?;
-        let is_stuck = waited - self.patience >= grace && progress == self.progress.get();
+        let is_stuck = waited - self.patience >= grace;
         if is_stuck { Some(waited) } else { None }
     }
 

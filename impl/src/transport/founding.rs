@@ -5,7 +5,7 @@
 //! ones until then. It forgets all cards when it stops, so each new process shows its card before anything else.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quorate_spec::NodeId;
@@ -18,7 +18,7 @@ use super::{Disconnection, Inbox, InboxSender, Packet, Traffic, Transport, Wire,
 use crate::peers::Register;
 use crate::peers::card::Card;
 use crate::peers::founding::{Belonging, FoundingEvent};
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::storage::record::Payload;
 
 /// The first byte of a letter with a card. `forward/letter.rs` has the other kinds.
@@ -40,7 +40,7 @@ const BYTES: usize = 16 << 20;
 struct CheckedTransport {
     inner: Arc<dyn Transport>,
     register: Register,
-    peers: Mutex<BTreeMap<NodeId, Contact>>,
+    peers: PlainLock<BTreeMap<NodeId, Contact>>,
 }
 
 enum Contact {
@@ -65,7 +65,7 @@ struct Inboxes {
 /// Puts the check in front of a wire with letters. Its two tasks end when the node drops the inboxes.
 pub(crate) fn checked(wire: Wire, register: Register) -> Wire {
     let Wire { transport, packets, letters: Some(letters) } = wire else { return wire };
-    let check = Arc::new(CheckedTransport { inner: transport, register, peers: Mutex::default() });
+    let check = Arc::new(CheckedTransport { inner: transport, register, peers: PlainLock::default() });
 
     let (packets_in, checked_packets) = inbox(ITEMS, BYTES);
     let (letters_in, checked_letters) = inbox(ITEMS, BYTES);

@@ -14,8 +14,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::mem::DropGuard;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use quorate_spec::{EntryId, NodeId, ReadView, Term};
@@ -31,7 +32,7 @@ use crate::machine::level::ClusterLevel;
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::Proposer;
 use crate::runtime::limits::Limits;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::runtime::members::Members;
 use crate::runtime::stopped::Stopped;
 use crate::runtime::task::panics;
@@ -62,10 +63,10 @@ pub(crate) struct Forwarder {
 }
 
 struct ForwardedProposals {
-    next: AtomicU64,
+    next: PlainNumber,
     room: Semaphore,
     /// The waiting clients by ticket.
-    waiting: Mutex<BTreeMap<u64, ForwardedProposal>>,
+    waiting: PlainLock<BTreeMap<u64, ForwardedProposal>>,
 }
 
 /// A client that waits for the outcome of a forwarded command.
@@ -132,15 +133,6 @@ impl ForwardedProposals {
     }
 }
 
-/// Removes the ticket when its owner stops waiting, for any reason.
-struct Ticket<'a, T>(&'a Mutex<BTreeMap<u64, T>>, u64);
-
-impl<T> Drop for Ticket<'_, T> {
-    fn drop(&mut self) {
-        lock(self.0).remove(&self.1);
-    }
-}
-
 /// Sends a letter, and returns a future that ends if the letter or its answer may be lost. `None` if the letter
 /// was not sent.
 fn send_and_watch(transport: &dyn Transport, to: NodeId, letter: &Letter) -> Option<Disconnection> {
@@ -176,9 +168,9 @@ impl Forwarder {
     ) -> Forwarder {
         let OwnNode { id, proposer, view, members, outcomes, standing, known } = node;
         let shared = ForwardedProposals {
-            next: AtomicU64::new(first),
+            next: PlainNumber::new(first),
             room: Semaphore::new(limits.forwarded_proposals),
-            waiting: Mutex::default(),
+            waiting: PlainLock::default(),
         };
         let forwarder = Forwarder {
             transport,
@@ -224,7 +216,7 @@ impl Forwarder {
         let (logged, named) = oneshot::channel();
         let expected = self.outcomes.expect();
         self.wait(number, leader, client, logged);
-        let ticket = Ticket(&self.shared.waiting, number);
+        let ticket = DropGuard::new(number, |number| drop(self.shared.waiting().remove(&number)));
 
         // After the node has stopped, nobody hands out answers or gives commands up.
         if self.proposer.is_closed() {
@@ -420,7 +412,7 @@ impl Forwarder {
         entry: Payload,
         logged: &Arc<OnceLock<EntryId>>,
     ) -> Result<Applied, ProposeError> {
-        let _in_flight = self.proposer.writes.begin()?;
+        let _in_flight = self.proposer.begin_write()?;
         let mut outcome =
             std::pin::pin!(self.proposer.propose_and_tell(entry, Some(Arc::clone(logged))));
 
