@@ -39,8 +39,9 @@ impl Handle {
     ///
     /// The file gets its name only when it is complete. It may replace an earlier export of this cluster, or one
     /// from which the cluster was restored. It replaces no other data, and no export of another
-    /// [founding](Handle::founding): move such a file away first. The call removes the `.part` files that dead exports to this
-    /// name have left.
+    /// [founding](Handle::founding): move such a file away first. The export of a state that differs replaces nothing.
+    /// It is read-only, so no export replaces it. The call removes the `.part` files that dead exports to this name
+    /// have left.
     /// A node writes one export at a time. Dropping the future cancels the export.
     ///
     /// # Errors
@@ -64,8 +65,8 @@ impl Handle {
             read => drop(read?),
         }
 
-        let written =
-            self.shared.exporter.export(file.clone()).await.ok_or(ReadError::from(Stopped))?;
+        let written = self.shared.odd_copy.export(file.clone()).await;
+        let written = written.ok_or(ReadError::from(Stopped))?;
         written.map_err(|source| ExportError::Write { file, source })
     }
 }

@@ -9,7 +9,10 @@ use tokio::sync::{mpsc, watch};
 
 use crate::machine::StateMachine;
 use crate::machine::batch_pace::BatchPace;
-use crate::machine::comparison::standing::SharedStanding;
+use crate::machine::comparison::odd_copy::OddCopy;
+use crate::machine::comparison::pace::SnapshotRest;
+use crate::machine::comparison::replay::LoggedDigest;
+use crate::machine::comparison::standing::StandingEvent;
 use crate::machine::export::{ExportJob, Exporter};
 use crate::machine::outcomes::RecentOutcomes;
 use crate::machine::pending::{PendingProposals, ProposalAnswer};
@@ -60,7 +63,7 @@ pub(crate) struct MissingEntry(pub(crate) Index);
 pub(crate) struct ApplyQueue {
     queue: mpsc::Sender<MachineWork>,
     failure: MachineFailure,
-    standing: Arc<SharedStanding>,
+    pub(crate) odd_copy: OddCopy,
     /// The clients of all entries up to this one have their answers.
     answered: watch::Sender<Index>,
     delivered: Index,
@@ -85,9 +88,9 @@ impl ApplyQueue {
     fn new(from: Index, limits: &Limits) -> (ApplyQueue, mpsc::Receiver<MachineWork>) {
         let (queue, work) = mpsc::channel(limits.batches);
         let delivery = ApplyQueue {
+            odd_copy: OddCopy { standing: Arc::default(), exporter: Exporter::new(&queue) },
             queue,
             failure: MachineFailure::default(),
-            standing: Arc::default(),
             answered: watch::Sender::new(from),
             delivered: from,
             commit_index: from,
@@ -121,7 +124,7 @@ impl ApplyQueue {
 
     /// Whether the machine's state differs from the other members' states, so that no peer may get its snapshots.
     pub(crate) fn state_differs(&self) -> bool {
-        self.standing.differs()
+        self.odd_copy.standing.differs()
     }
 
     /// The log is durable up to `index`.
@@ -265,7 +268,6 @@ pub(crate) struct Applier {
     /// The last applied entry.
     pub(crate) applied: watch::Receiver<Index>,
     pub(crate) outcomes: Arc<RecentOutcomes>,
-    pub(crate) exporter: Exporter,
     killed: Arc<PlainFlag>,
 }
 
@@ -277,6 +279,7 @@ pub(crate) struct MachineParts<M> {
     pub(crate) machine: Sessions<M>,
     /// The machine has applied everything up to this entry.
     pub(crate) last: EntryId,
+    pub(crate) logged_digest: Option<LoggedDigest>,
     pub(crate) schedule: SnapshotSchedule,
     pub(crate) published: Arc<Published>,
     pub(crate) metrics: Arc<Metrics>,
@@ -291,25 +294,31 @@ impl Applier {
         limits: &Limits,
         host: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
-        let MachineParts { mut machine, last, mut schedule, published, metrics, stalls, chunks } =
-            parts;
+        let MachineParts {
+            mut machine,
+            last,
+            logged_digest,
+            mut schedule,
+            published,
+            metrics,
+            stalls,
+            chunks,
+        } = parts;
         let is_durable = machine.is_durable();
         schedule.reads_state = !is_durable;
 
         let (mut delivery, queue) = ApplyQueue::new(last.index, limits);
-        delivery.standing = Arc::clone(&machine.standing);
+        delivery.odd_copy.standing = Arc::clone(&machine.standing);
+        if logged_digest.is_some() {
+            machine.standing.step(StandingEvent::Replaying);
+        }
         if is_durable {
             delivery.durable = Some(last.index);
         }
 
         let (alive, applied) = watch::channel(last.index);
         let (taken, snapshots) = mpsc::channel(1);
-        let applier = Applier {
-            applied,
-            outcomes: Arc::default(),
-            exporter: Exporter::new(&delivery.queue),
-            killed: Arc::default(),
-        };
+        let applier = Applier { applied, outcomes: Arc::default(), killed: Arc::default() };
 
         let has_state = is_durable || last.index > Index::ZERO;
         let real =
@@ -325,6 +334,8 @@ impl Applier {
             resumed: last,
             can_commit: false,
             real,
+            logged_digest,
+            rest: SnapshotRest::default(),
             schedule,
             published,
             host: host.clone(),

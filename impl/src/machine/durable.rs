@@ -65,7 +65,8 @@ pub trait DurableState {
         false
     }
 
-    /// Whether the same data always gives the same snapshot bytes, on every node.
+    /// Whether the same data always gives the same snapshot bytes, on every node. The nodes then compare their
+    /// snapshots while they run, unless the machine has its own [`digest`](StateMachine::digest).
     fn has_canonical_snapshots(&self) -> bool {
         false
     }

@@ -16,6 +16,9 @@ const LIBRARY: u32 = 3;
 /// From this level on, the log and the snapshots may have a founding id.
 const FOUNDING_IDS: u32 = 3;
 
+/// From this level on, the comparison confirms its suspicions, and a node checks its replay.
+const WITH_EVIDENCE: u32 = 3;
+
 /// From this level on, no member runs release 5. A typed value may then have the readable form, and a node stops
 /// at a command of which it would lose a part.
 const WITHOUT_RELEASE_5: u32 = 1;
@@ -52,6 +55,17 @@ impl ClusterLevel {
 
     pub(crate) fn has_founding_ids(self) -> bool {
         self.library >= FOUNDING_IDS
+    }
+
+    /// Whether all members read the comparison's entries and snapshots of release 18.
+    pub(crate) fn has_evidence(self) -> bool {
+        self.library >= WITH_EVIDENCE
+    }
+
+    /// Whether a program that knows `known` compares its state at this level. A program of a higher level may hold
+    /// the same state in another form, and only the copies of a typed value can show that.
+    pub(crate) fn allows_comparison(self, known: ClusterLevel, is_typed: bool) -> bool {
+        self.library == known.library && (is_typed || self.machine == known.machine)
     }
 
     /// Whether no part of `other` is higher.

@@ -1,6 +1,7 @@
 //! Nodes with a durable state machine in SQLite or redb: crashes, exports, and the stores of releases.
 
 mod adoption;
+mod compared_stores;
 mod durable;
 mod exports;
 mod first_state;

@@ -6,7 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 
 use super::cbor::DecodeProgress;
-use super::cbor::writer::{Collection, MemorySpan, TokenSink, emit};
+use super::cbor::writer::{Collection, Place, TokenSink, emit};
+use super::form::FormHasher;
 use super::stack::levels_of_this_thread;
 
 /// Every text in here is a part of the program, so a message may quote it.
@@ -15,7 +16,8 @@ pub(super) struct TypeSurvey {
     /// Lacks the fields of a struct with `flatten`, which serde shows like the keys of a map.
     names: HashSet<&'static [u8]>,
     /// A type such as `Arc<Mutex<_>>`, through which a clone changes with its original.
-    pub(super) shared_cell: Option<&'static str>,
+    shared_cell: Option<&'static str>,
+    pub(super) form: FormHasher,
 }
 
 impl TypeSurvey {
@@ -26,6 +28,15 @@ impl TypeSurvey {
         // A type need not have a readable form.
         let _ = catch_unwind(AssertUnwindSafe(|| emit(value, &mut sink, levels_of_this_thread())));
         sink.found
+    }
+
+    /// A snapshot and a digest read a clone of the value, while the node applies further commands.
+    pub(super) fn check_unshared(&self) -> Result<(), String> {
+        let Some(cell) = self.shared_cell else { return Ok(()) };
+        Err(format!(
+            "later commands would change its clone through `{cell}`. Keep the content in the state \
+             itself, or in a plain `Arc` that you change with `Arc::make_mut`"
+        ))
     }
 
     pub(super) fn has_name(&self, name: &[u8]) -> bool {
@@ -51,21 +62,33 @@ impl Surveyor<'_, '_> {
 }
 
 impl TokenSink for Surveyor<'_, '_> {
-    fn scalar(&mut self, _: &[u8], _: &[u8]) {
+    fn scalar(&mut self, head: &[u8], body: &[u8]) {
         self.progress.step();
+        self.found.form.scalar(head, body);
     }
 
-    fn open(&mut self, _: Collection) {}
+    fn string(&mut self, _: Place, head: &[u8], body: &[u8]) {
+        self.progress.step();
+        self.found.form.string(head, body);
+    }
 
-    fn close(&mut self) {}
+    fn open(&mut self, collection: Collection) {
+        self.found.form.open(collection);
+    }
+
+    fn close(&mut self) {
+        self.found.form.close();
+    }
 
     fn name(&mut self, name: &'static str) {
+        self.found.form.name(name.as_bytes());
         if self.is_new(name) {
             self.found.names.insert(name.as_bytes());
         }
     }
 
-    fn value(&mut self, type_name: &'static str, _: MemorySpan) {
+    fn value(&mut self, type_name: &'static str) {
+        self.found.form.value(type_name);
         if self.is_new(type_name) && has_shared_cell(type_name) {
             self.found.shared_cell.get_or_insert(type_name);
         }

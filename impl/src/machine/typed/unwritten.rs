@@ -1,0 +1,116 @@
+//! Finds a field that a command's type reads and never writes, as under `#[serde(skip_serializing)]`.
+//!
+//! Such a field is its default after decoding, so no comparison of bytes shows the loss. But a type names its fields to
+//! the decoder. So the type gets a content for each field that it has not written, and must then write something else.
+
+use std::any::type_name;
+use std::cell::RefCell;
+use std::collections::HashSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::cbor::reader::{AddField, read};
+use super::cbor::writer::{Collection, TokenSink, emit};
+use super::cbor::{CborForm, DEEPEST, DecodeProgress};
+use super::fingerprint::Fingerprint;
+
+/// The name of a struct or an enum, and that of its field.
+type FieldName = (&'static str, &'static str);
+
+/// A thread remembers so many kinds of commands.
+const MOST_ACCEPTED: usize = 4_096;
+
+thread_local! {
+    /// The hashes of the types and written fields that have passed, so that most writes need no further decoding.
+    static ACCEPTED: RefCell<HashSet<u64>> = RefCell::default();
+}
+
+pub(super) fn check_all_fields_are_written<T: Serialize + DeserializeOwned>(
+    value: &T,
+) -> Result<(), String> {
+    // A type need not have a readable form.
+    match catch_unwind(AssertUnwindSafe(|| unwritten_field(value))) {
+        Ok(Some((owner, field))) => Err(format!(
+            "`{owner}` never writes its field `{field}`, so `apply` would get that field's default. \
+             Remove `skip_serializing`, or replace it by `skip_serializing_if`. If no node needs the \
+             field, write `#[serde(skip)]`"
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn unwritten_field<T: Serialize + DeserializeOwned>(value: &T) -> Option<FieldName> {
+    let mut written = WrittenFields::default();
+    emit(value, &mut written, DEEPEST).ok()?;
+    let kind = BuildHasherDefault::<DefaultHasher>::new().hash_one((type_name::<T>(), &written.0));
+    if written.0.is_empty() || ACCEPTED.with_borrow(|accepted| accepted.contains(&kind)) {
+        return None;
+    }
+
+    let found = fill_absent_fields(value, &written);
+    ACCEPTED.with_borrow_mut(|accepted| {
+        if found.is_none() && accepted.len() < MOST_ACCEPTED {
+            accepted.insert(kind);
+        }
+    });
+    found
+}
+
+/// Returns the first field whose content changes nothing in what the type writes.
+fn fill_absent_fields<T: Serialize + DeserializeOwned>(
+    value: &T,
+    written: &WrittenFields,
+) -> Option<FieldName> {
+    let progress = DecodeProgress::default();
+    let mut bytes = Vec::new();
+    CborForm::Readable.write(value, &mut bytes, &progress).ok()?;
+    let decode =
+        |add_field: AddField<'_>| Some(read::<T>(&bytes, Some(add_field), &progress).ok()?.0);
+
+    // Under `serde(from)`, a struct of another name reads the bytes, and may know the fields of earlier versions.
+    let absent = RefCell::new(Vec::new());
+    let decoded = decode(&|owner, fields| {
+        let mut absent = absent.borrow_mut();
+        for name in fields.iter().map(|field| (owner, *field)) {
+            if !written.has(name) && written.has((owner, "")) && !absent.contains(&name) {
+                absent.push(name);
+            }
+        }
+        None
+    })?;
+
+    // An alias is absent too, but the type refuses it beside its field, or writes that field.
+    let hash = |value: &T| Fingerprint::without_any_order(value, &progress);
+    absent.into_inner().into_iter().find(|&(wanted, field)| {
+        let filled =
+            decode(&|owner, fields| (owner == wanted && fields.contains(&field)).then_some(field));
+        filled.is_some_and(|filled| hash(&filled) == hash(&decoded))
+    })
+}
+
+/// Also has the fields that `skip_serializing_if` leaves out.
+#[derive(Default)]
+struct WrittenFields(Vec<FieldName>);
+
+impl WrittenFields {
+    fn has(&self, name: FieldName) -> bool {
+        self.0.contains(&name)
+    }
+}
+
+impl TokenSink for WrittenFields {
+    fn scalar(&mut self, _: &[u8], _: &[u8]) {}
+
+    fn open(&mut self, _: Collection) {}
+
+    fn close(&mut self) {}
+
+    fn field(&mut self, owner: &'static str, name: &'static str) {
+        if !self.has((owner, name)) {
+            self.0.push((owner, name));
+        }
+    }
+}
