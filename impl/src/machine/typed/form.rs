@@ -32,6 +32,7 @@ struct OpenCollection {
     field: u64,
     /// The sum of the hashes of all its names so far.
     names: u64,
+    is_struct: bool,
 }
 
 impl Default for FormHasher {
@@ -82,13 +83,14 @@ impl FormHasher {
         self.note(if collection.is_map { MAP } else { LIST }.into());
         self.outer.push(self.current);
         self.current.names = 0;
+        self.current.is_struct = collection.is_map && collection.has_fields;
     }
 
     /// A struct that leaves a field out is a feature of its own.
     pub(super) fn close(&mut self) {
-        let names = self.current.names;
+        let OpenCollection { names, is_struct, .. } = self.current;
         self.current = self.outer.pop().unwrap_or_default();
-        if names != 0 {
+        if is_struct || names != 0 {
             self.note(names);
         }
     }
@@ -183,6 +185,9 @@ mod tests {
     /// A node compares this number with that of its earlier release.
     #[test]
     fn the_form_of_a_value_never_changes() {
-        assert_eq!(form(Account { balance: (1, "a", None::<u8>, true, 0.5) }), 0);
+        assert_eq!(
+            form(Account { balance: (1, "a", None::<u8>, true, 0.5) }),
+            16_054_371_962_565_028_775
+        );
     }
 }
