@@ -1,4 +1,4 @@
-# Three nodes on Kubernetes. docs/operate/kubernetes.md says how to start them, and how to replace a lost one.
+# Three nodes on Kubernetes. docs/operate/kubernetes.md says how to found their cluster, and how to replace a lost one.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: quorate-peers
   replicas: 3
-  # No founder is ready before all run, so a start in order would never end.
+  # No founder is ready before `quorate init`, which needs all of them. So a start in order would never end.
   podManagementPolicy: Parallel
   # With Parallel, a rolling update deletes a ready pod beside a sick one. `quorate-rollout` replaces the pods instead.
   updateStrategy: {type: OnDelete, rollingUpdate: null}

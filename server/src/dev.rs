@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use crate::node::KeyValueServer;
 use crate::operator::print;
@@ -35,6 +36,8 @@ pub(crate) struct DevOptions {
 /// The ports for the other nodes and for operators are this far above those for clients.
 const PEERS: u16 = 1_000;
 const ADMIN: u16 = 2_000;
+/// The time between two looks at the new nodes.
+const PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) async fn run(options: DevOptions) -> Result<(), CommandError> {
     if options.port.checked_add(2 + ADMIN).is_none() {
@@ -45,10 +48,24 @@ pub(crate) async fn run(options: DevOptions) -> Result<(), CommandError> {
     for id in 1..=3 {
         servers.push(KeyValueServer::start(&options.of_node(id)).await?);
     }
+    found_if_new(&servers).await?;
     options.print_first_steps();
 
     stop_signal().await?;
     stop_all(servers).await
+}
+
+/// Founds the cluster if no node has data, and waits until all nodes know that.
+async fn found_if_new(servers: &[KeyValueServer]) -> Result<(), CommandError> {
+    if !servers.iter().all(KeyValueServer::waits_for_init) {
+        return Ok(());
+    }
+
+    servers[0].init().await?;
+    while servers.iter().any(KeyValueServer::waits_for_init) {
+        sleep(PAUSE).await;
+    }
+    Ok(())
 }
 
 /// Stops the servers at the same time, and waits for all of them, even after one has failed.

@@ -6,6 +6,7 @@
 //!   (`store/effects.rs`).
 //! - The leader stamps its time and its limit of memory on every entry. So all nodes agree on which keys
 //!   exist, and on which writes are refused (`time.rs`, `store/entry.rs`).
+//! - Only `quorate init` founds a cluster. So nodes that start without their volumes serve nothing.
 //! - An operator needs to reach one node. It passes requests on to the leader.
 //! - A node that stops hands leadership over first, to the follower that lacks least of the log.
 //! - Recovery makes a backup, never a node. A new cluster starts from it, and no rule about votes is bent.
@@ -42,6 +43,7 @@ use tracing::level_filters::LevelFilter;
 use crate::logging::LogFormat;
 use crate::node::KeyValueServer;
 use crate::operator::ClosedOutput;
+use crate::serve::init_wait::WAITS_FOR_INIT;
 use crate::serve::options::ServeOptions;
 use crate::settings::WrongSetting;
 
@@ -76,6 +78,8 @@ enum ServerCommand {
     Serve(Box<ServeOptions>),
     /// Runs three nodes in this process, for a first look
     Dev(dev::DevOptions),
+    /// Founds a new, empty cluster, once. Never run it for a cluster whose data is missing
+    Init(operator::InitCommand),
     /// Shows all nodes: who leads, and how far each one is
     Status(operator::StatusCommand),
     /// Changes the members of the cluster
@@ -187,6 +191,7 @@ async fn run(command: ServerCommand) -> Result<(), CommandError> {
     match command {
         ServerCommand::Serve(options) => serve_until_stopped(&options).await,
         ServerCommand::Dev(options) => dev::run(options).await,
+        ServerCommand::Init(init) => init.run().await,
         ServerCommand::Status(status) => status.run().await,
         ServerCommand::Members(members) => members.run().await,
         ServerCommand::Transfer(transfer) => transfer.run().await,
@@ -212,6 +217,9 @@ async fn serve_until_stopped(options: &ServeOptions) -> Result<(), CommandError>
         stopped = &mut stop => return stopped,
         started = KeyValueServer::start(options) => started?,
     };
+    if server.waits_for_init() {
+        tracing::warn!(data = %options.data.display(), "{WAITS_FOR_INIT}");
+    }
 
     loop {
         tokio::select! {

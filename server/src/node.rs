@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::tcp::{ClusterId, Security};
-use quorate::{NodeId, Site, StopReason, TcpNode};
+use quorate::tcp::{ClusterId, InitError, Security};
+use quorate::{FoundingId, NodeId, Site, StopReason, TcpNode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
@@ -21,6 +21,7 @@ use crate::admin::{Admin, MOST_TRANSFERS};
 use crate::serve::access::ClientAccess;
 use crate::serve::certificate::AuthorityExpiry;
 use crate::serve::exposure::{PortAddress, PortPlan};
+use crate::serve::init_wait::InitWait;
 use crate::serve::options::{MemberAddress, ServeOptions};
 use crate::serve::planned_stop::PlannedStop;
 use crate::serve::proposals::Proposals;
@@ -84,6 +85,15 @@ impl KeyValueServer {
 
         let Startup { credentials, tasks, .. } = startup;
         Ok(KeyValueServer { node: opened.node, credentials, proposals, clients, tasks, stop })
+    }
+
+    pub(crate) fn waits_for_init(&self) -> bool {
+        self.proposals.init_wait.lasts()
+    }
+
+    /// Does what `quorate init` does.
+    pub(crate) async fn init(&self) -> Result<FoundingId, InitError> {
+        self.node.network().init().await
     }
 
     /// Reads the password and the certificates again. An error keeps only the credential that it concerns.
@@ -281,10 +291,9 @@ impl<'a> Startup<'a> {
             Some(stamp.to_bytes())
         };
 
-        let is_new = !quorate::disk::DiskStorage::is_at(&site.directory);
         let opened = self.options.builder().stamp(stamp).open(site, store.clone()).await;
         let node = opened.map_err(advice::for_serve)?;
-        let lineage = Arc::new(StoredLineage::open(&self.options.data, node.handle(), is_new));
+        let lineage = Arc::new(StoredLineage::open(&self.options.data, node.handle()));
         Ok(OpenedNode { node, store, clock, lineage })
     }
 
@@ -310,6 +319,7 @@ impl<'a> Startup<'a> {
         let parts = NodeParts {
             sentinel,
             node: opened.node.handle().clone(),
+            init_wait: InitWait::new(Arc::clone(opened.node.network())),
             service: self.cluster.to_string(),
             store: opened.store.clone(),
             clock: Arc::clone(&opened.clock),

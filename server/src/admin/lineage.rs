@@ -1,16 +1,17 @@
 //! Says from which cluster a backup comes, and which backups a cluster has descended from. With that,
 //! `quorate backup` tells last night's file from one that holds the only copy of other data.
 //!
-//! A cluster's name and ids prove nothing, because an empty cluster may reuse a lost cluster's name and ids. The ids of its
-//! directories are random, and each node remembers the directory of every node that it has met.
+//! A cluster's name proves nothing, because an empty cluster may reuse it. Its founding id does. A backup of release 17
+//! has no such id, so there the random ids of the directories stand in for it.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use quorate::disk::DirectoryId;
-use quorate::{Handle, NodeId, Term};
+use quorate::{FoundingId, Handle, NodeId, Term};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -20,11 +21,13 @@ use crate::store::{Data, Nodes};
 
 /// Precedes the origin in a backup.
 const ORIGIN: &[u8] = b"origin 1";
+/// Precedes the founding id, which follows the origin. Release 17 skips both.
+const FOUNDING: &[u8] = b"founding 1";
 
 /// A node remembers so many restores.
 const MOST_RESTORES: usize = 8;
 
-/// The node that has written a backup, and how far its data had come. Backups store it in postcard's format.
+/// The cluster and the node that have written a backup, and how far the data had come.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug)]
 pub(crate) struct BackupOrigin {
     node: u64,
@@ -33,32 +36,63 @@ pub(crate) struct BackupOrigin {
     term: u64,
     /// See [`Data::generation`].
     generation: u64,
+    /// `None` until all members run release 18.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    founding: Option<NonZeroU64>,
 }
 
 impl BackupOrigin {
     pub(crate) fn new(
+        founding: Option<FoundingId>,
         node: NodeId,
         directories: &BTreeMap<NodeId, DirectoryId>,
         term: Term,
         data: &Data,
     ) -> BackupOrigin {
-        let directories = directories.iter().map(|(id, it)| (id.0, it.0.get())).collect();
-        BackupOrigin { node: node.0, directories, term: term.0, generation: data.generation() }
+        BackupOrigin {
+            node: node.0,
+            directories: directories.iter().map(|(id, it)| (id.0, it.0.get())).collect(),
+            term: term.0,
+            generation: data.generation(),
+            founding: founding.map(|id| id.0),
+        }
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::serialize_with_flavor(self, ORIGIN.to_vec()).expect("all lengths are known")
+        let fields = (self.node, &self.directories, self.term, self.generation);
+        let bytes = postcard::serialize_with_flavor(&fields, ORIGIN.to_vec());
+        let mut bytes = bytes.expect("all lengths are known");
+
+        if let Some(founding) = self.founding {
+            bytes.extend(FOUNDING);
+            bytes.extend(founding.get().to_le_bytes());
+        }
+        bytes
     }
 
-    /// The origin after the addresses of a backup. Release 16 wrote none.
+    /// The origin after the addresses of a backup. Releases before 17 wrote none.
     pub(crate) fn after(addresses: &[u8]) -> Option<BackupOrigin> {
         let (_, rest) = postcard::take_from_bytes::<Nodes>(addresses).ok()?;
-        postcard::from_bytes(rest.strip_prefix(ORIGIN)?).ok()
+        let (fields, rest) = postcard::take_from_bytes(rest.strip_prefix(ORIGIN)?).ok()?;
+        let (node, directories, term, generation) = fields;
+
+        let founding = rest.strip_prefix(FOUNDING).and_then(<[u8]>::first_chunk);
+        let founding = founding.and_then(|bytes| NonZeroU64::new(u64::from_le_bytes(*bytes)));
+        Some(BackupOrigin { node, directories, term, generation, founding })
+    }
+
+    pub(crate) fn is_same_cluster(&self, other: &BackupOrigin) -> bool {
+        match (self.founding, other.founding) {
+            (Some(own), Some(other)) => own == other,
+            // This cluster has had its id from the start, so each of its backups has that id.
+            (Some(id), None) | (None, Some(id)) if !FoundingId(id).is_adopted() => false,
+            _ => self.shares_directories(other),
+        }
     }
 
     /// Whether both have met one directory. A survivor of a lost cluster may have dialled the empty cluster
     /// that took its addresses. But then one of the two nodes has an id that the other knows with another directory.
-    pub(crate) fn is_same_cluster(&self, other: &BackupOrigin) -> bool {
+    fn shares_directories(&self, other: &BackupOrigin) -> bool {
         let agree_on = |id: &u64| Some(self.directories.get(id)? == other.directories.get(id)?);
         let share_a_node = self.directories.keys().any(|id| agree_on(id) == Some(true));
         share_a_node && [self.node, other.node].iter().all(|id| agree_on(id) != Some(false))
@@ -98,8 +132,6 @@ impl BackupSummary {
 pub(crate) struct Lineage {
     /// The node's directory. An operator may have replaced it, and left the file.
     directory: u64,
-    /// Whether the directory is so young that all its backups have an origin.
-    pub(crate) always_had_origins: bool,
     /// The latest backups that were restored through this node.
     pub(crate) restored: Vec<BackupSummary>,
 }
@@ -111,17 +143,13 @@ pub(crate) struct StoredLineage {
 }
 
 impl StoredLineage {
-    /// `is_new` says whether this start has created the node's directory.
-    pub(crate) fn open(data: &Path, node: &Handle, is_new: bool) -> StoredLineage {
+    pub(crate) fn open(data: &Path, node: &Handle) -> StoredLineage {
         let path = data.join("lineage");
         let directory = node.directories().get(&node.id()).map_or(0, |it| it.0.get());
 
         let stored = std::fs::read(&path).ok().and_then(|it| serde_json::from_slice(&it).ok());
-        let fresh = Lineage { directory, always_had_origins: is_new, restored: Vec::new() };
+        let fresh = Lineage { directory, restored: Vec::new() };
         let lineage = stored.filter(|it: &Lineage| it.directory == directory).unwrap_or(fresh);
-        if is_new {
-            save(&path, &lineage);
-        }
         StoredLineage { path, lineage: Mutex::new(lineage) }
     }
 
@@ -155,7 +183,7 @@ mod tests {
 
     fn origin(node: u64, directories: &[(u64, u64)]) -> BackupOrigin {
         let directories = directories.iter().copied().collect();
-        BackupOrigin { node, directories, term: 2, generation: 300 }
+        BackupOrigin { node, directories, term: 2, generation: 300, founding: None }
     }
 
     #[test]
@@ -170,14 +198,55 @@ mod tests {
         assert_eq!(BackupOrigin::after(b"\x01\x04\x03a:1"), None);
 
         let restored = vec![BackupSummary { keys: 3, checksum: 4, origin: Some(origin) }];
-        let lineage = Lineage { directory: 9, always_had_origins: true, restored };
+        let lineage = Lineage { directory: 9, restored };
         let text = concat!(
             r#"{"directory":9,"always_had_origins":true,"restored":[{"keys":3,"checksum":4,"#,
             r#""origin":{"node":1,"directories":{"1":7,"2":8},"term":2,"generation":300}}]}"#
         );
-        assert_eq!(serde_json::to_string(&lineage)?, text);
         assert_eq!(serde_json::from_str::<Lineage>(text)?, lineage);
+        let written = text.replace(r#""always_had_origins":true,"#, "");
+        assert_eq!(serde_json::to_string(&lineage)?, written);
         Ok(())
+    }
+
+    #[test]
+    fn the_bytes_of_a_founding_id_never_change() -> serde_json::Result<()> {
+        let origin = BackupOrigin { founding: NonZeroU64::new(0x0102), ..origin(1, &[(1, 7)]) };
+
+        let bytes = b"origin 1\x01\x01\x01\x07\x02\xac\x02founding 1\x02\x01\0\0\0\0\0\0";
+        assert_eq!(origin.to_bytes(), bytes);
+        assert_eq!(BackupOrigin::after(&[b"\0", &bytes[..]].concat()).as_ref(), Some(&origin));
+
+        let text = r#"{"node":1,"directories":{"1":7},"term":2,"generation":300,"founding":258}"#;
+        assert_eq!(serde_json::to_string(&origin)?, text);
+        assert_eq!(serde_json::from_str::<BackupOrigin>(text)?, origin);
+        Ok(())
+    }
+
+    /// An origin with one directory, and the first of some founding ids that is of this kind.
+    fn with_id(is_adopted: bool, directory: u64) -> BackupOrigin {
+        let mut ids = [2, 3, u64::MAX, u64::MAX - 1].into_iter().filter_map(NonZeroU64::new);
+        let founding = ids.find(|id| FoundingId(*id).is_adopted() == is_adopted);
+        assert!(founding.is_some());
+        BackupOrigin { founding, ..origin(1, &[(1, directory)]) }
+    }
+
+    #[test]
+    fn two_founding_ids_decide_whatever_the_directories_are() {
+        assert!(with_id(false, 11).is_same_cluster(&with_id(false, 21)));
+        assert!(!with_id(false, 11).is_same_cluster(&with_id(true, 11)));
+    }
+
+    #[test]
+    fn only_an_adopted_id_continues_a_backup_without_one_and_only_on_its_directories() {
+        let old = origin(1, &[(1, 11)]);
+        for (is_adopted, directory, is_same) in
+            [(true, 11, true), (true, 21, false), (false, 11, false)]
+        {
+            let new = with_id(is_adopted, directory);
+            assert_eq!(old.is_same_cluster(&new), is_same, "{new:?}");
+            assert_eq!(new.is_same_cluster(&old), is_same, "{new:?}");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod client_port;
 mod clock;
 mod data;
 mod discovery;
+mod init;
 mod leader_removal;
 pub(crate) mod lineage;
 pub(crate) mod listener;
@@ -103,6 +104,7 @@ fn router(admin: Arc<Admin>) -> Router {
     Router::new()
         .route("/status", get(nodes::status))
         .route("/nodes", get(nodes::nodes))
+        .route("/init", post(init::init))
         .route("/members", post(nodes::members))
         .route("/transfer", post(nodes::transfer))
         .route("/campaign", post(change::campaign))
@@ -153,6 +155,8 @@ impl Admin {
         Ok(NodeReport {
             id: status.id.0,
             cluster: self.cluster.to_string(),
+            founding: self.node.founding().map(|id| id.to_string()),
+            waits_for_init: network.waits_for_init,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             clients: self.clients.clone(),
             role: role(status.role).to_owned(),
@@ -182,7 +186,7 @@ impl Admin {
             state_differs: self.node.state_differs(),
             compared: self.node.comparison().compared.0,
             commit_obstacle: self.node.commit_obstacle().map(|it| it.to_string()),
-            lineage: Some(self.lineage.get()),
+            lineage: self.lineage.get(),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }

@@ -21,6 +21,7 @@ use super::report::{
 };
 use super::{Admin, PATIENCE, Refused};
 use crate::serve::census::CensusQuestion;
+use crate::serve::init_wait::WAITS_FOR_INIT;
 use crate::serve::proposals::OLD_COPY;
 use crate::serve::seekers::AskedAt;
 
@@ -216,6 +217,9 @@ impl Admin {
 
     /// The leader. Waits for one until `end`.
     async fn leader(&self, end: Instant) -> Result<NodeId, Refused> {
+        if self.proposals.init_wait.lasts() {
+            return Err(Refused::unavailable(WAITS_FOR_INIT));
+        }
         if self.proposals.is_old_copy() {
             return self.node.view().leader.ok_or_else(|| Refused::unavailable(OLD_COPY));
         }

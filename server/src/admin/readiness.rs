@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use super::nodes::AdminRequest;
 use super::report::NodeReport;
 use super::{Admin, PATIENCE, Refused};
+use crate::serve::init_wait::WAITS_FOR_INIT;
 use crate::serve::proposals::{LOST_SNAPSHOT, OLD_COPY};
 
 const NO_LEADER: &str = "the node reaches no leader";
@@ -19,6 +20,9 @@ pub(super) async fn ready(
     State(admin): State<Arc<Admin>>,
     RawQuery(query): RawQuery,
 ) -> Result<&'static str, Refused> {
+    if admin.proposals.init_wait.lasts() {
+        return Err(Refused::unavailable(WAITS_FOR_INIT));
+    }
     if admin.proposals.is_old_copy() {
         return Err(Refused::unavailable(OLD_COPY));
     }

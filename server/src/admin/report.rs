@@ -32,6 +32,10 @@ impl MemberReport {
 pub(crate) struct NodeReport {
     pub(crate) id: u64,
     pub(crate) cluster: String,
+    /// The founding id, in 16 hex digits. A cluster of release 17 gets one once all members are upgraded.
+    pub(crate) founding: Option<String>,
+    /// Whether the node has no data, and belongs to no cluster yet.
+    pub(crate) waits_for_init: bool,
     pub(crate) version: String,
     /// The address for Redis clients.
     pub(crate) clients: String,
@@ -57,7 +61,7 @@ pub(crate) struct NodeReport {
     pub(crate) old_voters: BTreeSet<u64>,
     /// Whether the change is in its joint configuration, and so can no longer be given up.
     pub(crate) is_joint: bool,
-    /// The founders that a new cluster waits for.
+    /// While the node waits for `quorate init`, the founders that have not answered.
     pub(crate) missing_founders: BTreeSet<u64>,
     /// Why other nodes cannot be reached from this one.
     pub(crate) unreachable: BTreeMap<u64, String>,
@@ -86,9 +90,7 @@ pub(crate) struct NodeReport {
     /// What a leader knows of the other members. Older versions report nothing.
     #[serde(default)]
     pub(crate) followers: BTreeMap<u64, FollowerReport>,
-    /// `None` at release 16.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) lineage: Option<Lineage>,
+    pub(crate) lineage: Lineage,
 }
 
 impl NodeReport {
@@ -121,6 +123,7 @@ pub(crate) enum TroubleName {
     Stalls,
     Breaks,
     SnapshotFails,
+    OtherFounding,
     /// A kind that only later versions know.
     #[serde(other)]
     Other,
@@ -133,11 +136,18 @@ impl From<&LinkTrouble> for TroubleReport {
             TroubleKind::Stalls => TroubleName::Stalls,
             TroubleKind::Breaks => TroubleName::Breaks,
             TroubleKind::SnapshotFails => TroubleName::SnapshotFails,
+            TroubleKind::OtherFounding => TroubleName::OtherFounding,
             _ => TroubleName::Other,
         };
         let text = trouble.to_string();
         TroubleReport { from: trouble.sender().0, to: trouble.receiver().0, kind, text }
     }
+}
+
+/// The result of `POST /init`.
+#[derive(Serialize, Deserialize, Debug)]
+pub(crate) struct Founded {
+    pub(crate) founding: String,
 }
 
 /// The request to readmit a node, and its answer.

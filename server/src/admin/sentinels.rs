@@ -367,10 +367,6 @@ impl WatchedSentinel {
                 self.silent_rounds = 0;
                 self.report = Some(report);
             }
-            // A node of release 16 takes part only if it has `--sentinel`.
-            Err(Refused(StatusCode::CONFLICT, _)) => {
-                *self = WatchedSentinel { declines: true, ..WatchedSentinel::default() };
-            }
             // After a restart, the node has another list.
             Err(_) => self.last_seeker = None,
         }

@@ -90,7 +90,7 @@ impl Backup {
 async fn lineages(client: &AdminClient) -> Result<Vec<Lineage>, CommandError> {
     let rows: BTreeMap<u64, MemberReport> = client.get("/nodes").await?;
     let nodes = rows.values().filter_map(MemberReport::node);
-    Ok(nodes.map(|node| node.lineage.clone().unwrap_or_default()).collect())
+    Ok(nodes.map(|node| node.lineage.clone()).collect())
 }
 
 impl Restore {

@@ -230,9 +230,6 @@ impl AdminClient {
         if status == StatusCode::UNAUTHORIZED {
             return Err(self.lack_of_password(is_local).into());
         }
-        if status == StatusCode::NOT_FOUND {
-            return Err(UnknownRoute(self.address.clone()).into());
-        }
         match json(answer).await {
             Ok(Problem { error }) => Err(error.into()),
             Err(_) => Err(format!("{} answers {status}", self.address).into()),
@@ -290,11 +287,6 @@ impl AdminClient {
         })
     }
 }
-
-/// The server at this address has no such route.
-#[derive(Debug, thiserror::Error)]
-#[error("{0} answers 404 Not Found")]
-pub(super) struct UnknownRoute(String);
 
 /// Shows progress on stderr. On a terminal, each line replaces the one before, and the last one disappears.
 #[derive(Default)]

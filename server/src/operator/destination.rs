@@ -1,23 +1,19 @@
 //! Saves a new backup under its name, and decides whether the file that has this name may go.
 //!
-//! A file may go if the new backup continues it: both come from one cluster and the file is no newer, or the cluster
+//! A file may go if the new backup continues it: both come from one founding and the file is no newer, or the cluster
 //! was restored from the file. Any other file may be the only copy of its data.
 
-use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, Seek};
 use std::path::Path;
 
 use clap::Args;
 use thiserror::Error;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::CommandError;
 use crate::admin::lineage::{BackupOrigin, BackupSummary, Lineage};
 use crate::files::{DraftFile, blame_temporary_folder, is_standard_output};
-use crate::store::backup::{self, BackupItem};
-use crate::store::count;
-use crate::store::part::KeyPart;
-use crate::{CommandError, time};
+use crate::store::{backup, count};
 
 /// What to do if the file exists.
 #[derive(Args, Clone, Copy, Debug)]
@@ -141,7 +137,7 @@ pub(super) fn check(file: &mut File) -> io::Result<u64> {
     Ok(file.metadata()?.len())
 }
 
-fn may_replace(old: &File, new: &File, lineages: &[Lineage]) -> Result<(), KeptFile> {
+fn may_replace(mut old: &File, new: &File, lineages: &[Lineage]) -> Result<(), KeptFile> {
     let old_origin = origin_of(old)?;
     let new_origin = origin_of(new)?;
     if let (Some(old), Some(new)) = (&old_origin, &new_origin)
@@ -150,20 +146,16 @@ fn may_replace(old: &File, new: &File, lineages: &[Lineage]) -> Result<(), KeptF
         return if old.is_ahead_of(new) { Err(KeptFile::Newer) } else { Ok(()) };
     }
 
-    let summary = read_names(old, |_| ())?;
+    old.rewind()?;
+    let summary = BackupSummary::of(&backup::read_with_frame(old, |_| Ok(()))?);
     if lineages.iter().flat_map(|it| &it.restored).any(|restored| restored.covers(&summary)) {
         return Ok(());
     }
-    if old_origin.is_some() && new_origin.is_some() {
-        return Err(KeptFile::OtherCluster(summary.keys));
-    }
 
-    // Release 16 names no origin. So in a cluster that has run it, only the keys can show a relation.
-    let has_run_release_16 = lineages.iter().any(|it| !it.always_had_origins);
-    if has_run_release_16 && has_half_of_the_keys(new, old)? {
-        return Ok(());
+    match old_origin {
+        Some(_) => Err(KeptFile::OtherCluster(summary.keys)),
+        None => Err(KeptFile::UnknownCluster(summary.keys)),
     }
-    Err(KeptFile::UnknownCluster(summary.keys))
 }
 
 /// Reads only the beginning of the backup.
@@ -179,34 +171,4 @@ fn origin_of(mut file: &File) -> Result<Option<BackupOrigin>, KeptFile> {
         return Err(KeptFile::NoBackup);
     }
     Ok(BackupOrigin::after(&backup::read_text(&mut file)?))
-}
-
-/// Whether `new` has the names of at least half of the keys in `old` that have not expired.
-fn has_half_of_the_keys(new: &File, old: &File) -> io::Result<bool> {
-    let mut missing = HashSet::new();
-    read_names(old, |name| _ = missing.insert(name))?;
-
-    let all = missing.len();
-    read_names(new, |name| _ = missing.remove(&name))?;
-    Ok(missing.len() <= all / 2)
-}
-
-/// Passes a hash of each key's database and name to `name`, unless the key has expired.
-fn read_names(mut file: &File, mut name: impl FnMut(u64)) -> io::Result<BackupSummary> {
-    let now = time::now();
-    let mut note = |(database, key, end): (u8, &[u8], Option<u64>)| {
-        if end.is_none_or(|end| end > now) {
-            name(xxh3_64_with_seed(key, database.into()));
-        }
-    };
-
-    file.rewind()?;
-    let frame = backup::read_with_frame(file, |item| {
-        match item {
-            BackupItem::Key((key, _, end)) => note((0, &key, end)),
-            BackupItem::Part(bytes) => note(KeyPart::from_bytes(&bytes)?.head()),
-        }
-        Ok(())
-    })?;
-    Ok(BackupSummary::of(&frame))
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::client::{AdminClient, AdminTarget, UnknownRoute};
+use super::client::{AdminClient, AdminTarget};
 use super::show;
 use crate::CommandError;
 use crate::admin::report::{BarrierEntry, MemberReport, NodeReport};
@@ -83,16 +83,13 @@ async fn new_entry(
     nodes: &[NodeReport],
 ) -> Result<u64, CommandError> {
     if !own.old_copies.contains(&own.id) {
-        match client.post("/barrier", "").await {
-            Ok(BarrierEntry { index }) => return Ok(index),
-            Err(error) if error.is::<UnknownRoute>() => {}
-            Err(error) => return Err(error),
-        }
+        let BarrierEntry { index } = client.post("/barrier", "").await?;
+        return Ok(index);
     }
 
     warn!(
-        "the node at --admin runs release 16 or on an old copy, so it cannot test the disks of an idle \
-         cluster: ask another node for that"
+        "the node at --admin runs on an old copy, so it cannot test the disks of an idle cluster: ask \
+         another node for that"
     );
     let leader = NodeReport::leader_among(&Vec::from_iter(nodes));
     Ok(leader.map_or(0, |leader| leader.last))

@@ -28,9 +28,27 @@ pub(crate) use self::recover::Recover;
 pub(crate) use self::status::StatusCommand;
 use crate::CommandError;
 use crate::admin::report::{
-    INSISTS, Leader, MembersRequest, Membership, SnapshotTaken, TransferRequest,
+    Founded, INSISTS, Leader, MembersRequest, Membership, SnapshotTaken, TransferRequest,
 };
 use crate::serve::options::{CommaList, MemberAddress};
+
+/// Founds a new, empty cluster, once. Never run it for a cluster whose data is missing
+#[derive(Args, Debug)]
+pub(crate) struct InitCommand {
+    #[command(flatten)]
+    target: AdminTarget,
+}
+
+impl InitCommand {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let client = AdminClient::new(&self.target)?;
+        let founded: Founded =
+            client.supervise("Asking the founders", client.post("/init", "")).await?;
+        show(&self.target, &founded, || {
+            format!("The cluster is founded. Its founding id is {}.", founded.founding)
+        })
+    }
+}
 
 /// Changes the members of the cluster
 #[derive(Args, Debug)]

@@ -49,6 +49,8 @@ struct RecoveryResult {
     term: u64,
     index: u64,
     is_old_copy: bool,
+    /// The founding id. Terms and indices compare only within one founding.
+    founding: Option<String>,
 }
 
 const WARNING: &str = "\
@@ -59,17 +61,16 @@ the nodes is lost for good. As long as a majority can be started again, start it
   * Writes that were never acknowledged may be included.
   * If several nodes are left, recover each of them into a file of its own. Choose the file whose last
     entry has the highest term, and then the highest number. Leave out old copies of a directory, and
-    directories that nodes created while their volumes were missing. Keep all files.
-  * Start the new cluster with new directories and another --cluster name, and load the file with
-    `quorate restore`. From then on, never start the old nodes. Keep their directories until the new
-    cluster serves the right data. Then delete only their folders `node`, because a new directory may
-    lie beside that folder.
+    files with another founding id than your cluster's. Keep all files.
+  * Start new nodes on new directories, run `quorate init`, and load the file with `quorate restore`.
+    From then on, never start the old nodes. Keep their directories until the new cluster serves the
+    right data. Then delete only their folders `node`, because a new directory may lie beside that folder.
 ";
 
 const OLD_COPY: &str = "\
 This directory is an old copy: entries or votes that its node has acknowledged are gone. Prefer the file of
-any node that is no old copy, whatever its term and index. But leave out directories that nodes created
-while their volumes were missing, and keep all files.
+any node that is no old copy, whatever its term and index. But leave out files with another founding id,
+and keep all files.
 ";
 
 impl Recover {
@@ -89,7 +90,7 @@ impl Recover {
         let mut draft = BackupDraft::begin(&file, existing)?;
 
         let salvaged = salvage.read_intact(store.clone()).await;
-        let Salvaged { last, damage, is_old_copy, directories, .. } =
+        let Salvaged { last, damage, is_old_copy, directories, founding, .. } =
             salvaged.map_err(|error| advice::for_recover(error, &cluster))?;
 
         match damage {
@@ -106,8 +107,8 @@ impl Recover {
         }
 
         let found = store.now();
-        let origin = BackupOrigin::new(NodeId(id), &directories, last.term, &found).to_bytes();
-        draft.write(|file| found.write_backup_from(&origin, file))?;
+        let origin = BackupOrigin::new(founding, NodeId(id), &directories, last.term, &found);
+        draft.write(|file| found.write_backup_from(&origin.to_bytes(), file))?;
         // A survivor may be far behind, so its data replaces only a backup that is known to be older.
         draft.finish(&[])?;
 
@@ -116,6 +117,7 @@ impl Recover {
             term: last.term.0,
             index: last.index.0,
             is_old_copy,
+            founding: founding.map(|id| id.to_string()),
         };
         if json {
             return report(&file, &serde_json::to_string(&result)?);
@@ -123,7 +125,9 @@ impl Recover {
 
         let saved = format!("Saved {} to {}", count(result.keys), file.display());
         let entry = format!("{} of term {}", result.index, result.term);
-        report(&file, &format!("{saved}. The last entry is {entry}."))
+        let founding = result.founding.map(|id| format!(" The founding id is {id}."));
+        let founding = founding.unwrap_or_default();
+        report(&file, &format!("{saved}. The last entry is {entry}.{founding}"))
     }
 }
 

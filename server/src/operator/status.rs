@@ -49,6 +49,7 @@ impl StatusCommand {
 fn text(rows: &BTreeMap<u64, MemberReport>) -> String {
     let survey = Survey::of(rows);
     let mut lines = vec![table(rows, &survey)];
+    lines.extend(survey.founding());
     lines.extend(survey.unapplied());
     lines.extend(absences(rows));
     lines.extend(survey.losses());
@@ -96,7 +97,9 @@ fn table(rows: &BTreeMap<u64, MemberReport>, survey: &Survey) -> String {
 }
 
 fn role<'a>(id: u64, node: &'a NodeReport, survey: &Survey) -> &'a str {
-    if node.is_removed {
+    if node.waits_for_init {
+        "waiting"
+    } else if node.is_removed {
         "removed"
     } else if survey.is_old_copy(id) {
         "old copy"
@@ -113,7 +116,7 @@ fn role<'a>(id: u64, node: &'a NodeReport, survey: &Survey) -> &'a str {
     }
 }
 
-/// Names the nodes that do not answer, and the founders that others wait for.
+/// Names the nodes that do not answer, and the founders that `quorate init` would miss.
 fn absences(rows: &BTreeMap<u64, MemberReport>) -> Vec<String> {
     let mut lines = Vec::new();
     for (id, row) in rows {
@@ -121,7 +124,7 @@ fn absences(rows: &BTreeMap<u64, MemberReport>) -> Vec<String> {
             MemberReport::Unreachable(why) => lines.push(format!("node {id}: {why}")),
             MemberReport::Node(node) => {
                 for founder in &node.missing_founders {
-                    lines.push(format!("node {id} waits for node {founder} to found the cluster"));
+                    lines.push(format!("node {id} has no answer from the founder {founder}"));
                 }
             }
         }

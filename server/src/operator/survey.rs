@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{joined, troubles};
 use crate::admin::report::{FollowerReport, MemberReport, NodeReport, TroubleName};
+use crate::serve::init_wait::WAITS_FOR_INIT;
 
 /// The reports of the nodes that have answered.
 pub(super) struct Survey<'a> {
@@ -37,6 +38,17 @@ impl<'a> Survey<'a> {
     pub(super) fn acknowledged(&self, id: u64) -> Option<u64> {
         let follower = self.leader?.followers.get(&id)?;
         follower.silent_seconds.map(|_| follower.matched)
+    }
+
+    /// Names the founding id, and the nodes that wait for `quorate init`.
+    pub(super) fn founding(&self) -> Vec<String> {
+        let ids = BTreeSet::from_iter(self.nodes.iter().flat_map(|node| &node.founding));
+        let mut lines = Vec::from_iter(ids.iter().map(|id| format!("The founding id is {id}.")));
+
+        for node in self.nodes.iter().filter(|node| node.waits_for_init) {
+            lines.push(format!("node {}: {WAITS_FOR_INIT}", node.id));
+        }
+        lines
     }
 
     /// After a restart without a leader, a node with all data can show 0 keys, and pass for an empty one.

@@ -14,7 +14,8 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The sender, the receiver, and how their link fails.
 pub(super) type BrokenLink = (u64, u64, TroubleName);
 
-/// One line for each link between running members that does not work. `nodes` are those that have answered.
+/// One line for each link between running members that does not work, and for each link to another founding.
+/// `nodes` are those that have answered.
 pub(super) fn lines(nodes: &[&NodeReport]) -> BTreeMap<BrokenLink, String> {
     let leader = NodeReport::leader_among(nodes);
     let mut lines = BTreeMap::new();
@@ -25,7 +26,12 @@ pub(super) fn lines(nodes: &[&NodeReport]) -> BTreeMap<BrokenLink, String> {
         let members = leader.unwrap_or(node).members();
         let matters = |id: u64| members.contains(&id) && runs(id, nodes) && !is_old_copy(id, nodes);
 
-        for trouble in node.troubles.iter().filter(|it| matters(it.from) && matters(it.to)) {
+        // A node of another founding is no member, or never connects. But it runs, and has other data.
+        let is_news = |it: &&TroubleReport| {
+            it.kind == TroubleName::OtherFounding || (matters(it.from) && matters(it.to))
+        };
+
+        for trouble in node.troubles.iter().filter(is_news) {
             if trouble.kind == TroubleName::SnapshotFails && has_data(trouble.to, nodes) {
                 continue;
             }
@@ -87,6 +93,9 @@ fn next_command(trouble: &TroubleReport, leader: Option<u64>) -> String {
     let TroubleReport { from, to, kind, .. } = *trouble;
     let leading_end = leader.filter(|id| [from, to].contains(id));
     match (kind, leading_end) {
+        (TroubleName::OtherFounding, _) => {
+            "Read keys that you know on both sides, and follow docs/operate/recover.md".to_owned()
+        }
         (TroubleName::SnapshotFails, _) => {
             format!("To do without node {to}: quorate members remove {to}")
         }

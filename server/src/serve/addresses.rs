@@ -18,7 +18,7 @@ use crate::store::Store;
 /// Refuses to found a cluster in which two nodes have one address. Later, the list may name a node and
 /// its successor.
 pub(crate) fn check_founders(site: &Site) -> Result<(), CommandError> {
-    let Begin::Found(founders) = &site.begin else { return Ok(()) };
+    let Begin::Wait(founders) = &site.begin else { return Ok(()) };
     let address = |id: &NodeId| site.peers.of(*id).map(|it| it.to_ascii_lowercase());
 
     let mut pairs =

@@ -146,6 +146,7 @@ impl Proposals {
 
     async fn ask_members(self: &Arc<Self>, question: CensusQuestion) -> Result<Census, ErrorReply> {
         let no_cluster = || Unanswered::Refused(NO_LEADER).to_string();
+        self.init_wait.refuse().map_err(|error| error.to_string())?;
         self.refuse_if_removed().map_err(|error| error.to_string())?;
         let _turn = self.census_turns.0.acquire().await;
 

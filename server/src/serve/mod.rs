@@ -21,6 +21,7 @@ pub(crate) mod exposure;
 mod gathering;
 mod group_queue;
 mod info;
+pub(crate) mod init_wait;
 pub(crate) mod memory;
 pub(crate) mod metrics;
 mod mixing;
@@ -55,6 +56,7 @@ use self::budget::ClientBudget;
 use self::certificate::AuthorityExpiry;
 use self::counters::ClientCounters;
 use self::info::ServerFacts;
+use self::init_wait::InitWait;
 use self::options::ServeOptions;
 use self::proposals::Proposals;
 use self::sentinel::Sentinel;
@@ -66,6 +68,7 @@ use crate::time::ClusterClock;
 /// What clients need of an open node.
 pub(crate) struct NodeParts {
     pub(crate) node: Handle,
+    pub(crate) init_wait: InitWait,
     /// The name of the master, for Sentinel clients.
     pub(crate) service: String,
     pub(crate) sentinel: Option<Arc<SentinelPort>>,
@@ -89,6 +92,7 @@ pub(crate) fn start(
     let facts = ServerFacts::new(parts.port, parts.most_clients);
     let NodeParts {
         node,
+        init_wait,
         service,
         sentinel,
         store,
@@ -103,6 +107,7 @@ pub(crate) fn start(
 
     let proposals = Arc::new(Proposals {
         node,
+        init_wait,
         store,
         clock,
         budget: Arc::new(ClientBudget::new(memory::for_clients(allowed_memory))),

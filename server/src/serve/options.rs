@@ -36,7 +36,8 @@ pub(crate) struct ServeOptions {
     /// The address of every node for the other nodes, as 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
     #[arg(long, required = true, value_name = "LIST")]
     pub(crate) members: Vec<CommaList<MemberAddress>>,
-    /// Waits until `quorate members add` adds this node to a cluster that exists
+    /// Waits until `quorate members add` adds this node to a cluster that exists. Without this flag, a node with
+    /// an empty directory waits for `quorate init`
     #[arg(long)]
     pub(crate) join: bool,
     /// The address for Redis clients. One that other machines reach needs a password and a certificate
@@ -261,7 +262,7 @@ impl ServeOptions {
     /// Where the node runs.
     pub(crate) fn site(&self, listen: String, security: Security) -> Result<Site, CommandError> {
         let members = self.members()?;
-        let begin = if self.join { Begin::Join } else { Begin::found(members.keys().copied()) };
+        let begin = if self.join { Begin::Join } else { Begin::wait(members.keys().copied()) };
 
         Ok(Site {
             cluster: ClusterId::new(&self.cluster)?,

@@ -18,6 +18,7 @@ use super::certificate::AuthorityExpiry;
 use super::counters::ClientCounters;
 use super::group_queue::GroupQueue;
 use super::info::ServerFacts;
+use super::init_wait::{InitWait, WAITS_FOR_INIT};
 use super::scripts::{QueuedJob, ScriptTime};
 use super::sentinel::Sentinel;
 use super::subscriptions::MessageTurns;
@@ -29,6 +30,7 @@ use crate::time::ClusterClock;
 /// What the clients of a node share.
 pub(crate) struct Proposals {
     pub(crate) node: Handle,
+    pub(crate) init_wait: InitWait,
     pub(crate) store: Store,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) budget: Arc<ClientBudget>,
@@ -117,6 +119,8 @@ impl Proposals {
             STATE_DIFFERS
         } else if self.node.has_lost_snapshot() {
             LOST_SNAPSHOT
+        } else if self.init_wait.lasts() {
+            WAITS_FOR_INIT
         } else {
             NO_LEADER
         };

@@ -101,6 +101,8 @@ impl Proposals {
 
     /// Waits until the store shows every write that was acknowledged before this call.
     pub(crate) async fn catch_up(&self, caller: &Caller) -> Result<(), Unanswered> {
+        self.init_wait.refuse()?;
+
         while !matches!(self.in_time(self.node.read(caller.level), caller).await, Some(Ok(_))) {
             self.refuse_if_removed()?;
             if !caller.still_waits() {

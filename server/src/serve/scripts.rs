@@ -76,6 +76,7 @@ impl ScriptTime {
 impl Proposals {
     /// Runs the job, or the first scripts of it.
     pub(super) async fn run_scripts(&self, job: ScriptJob, caller: &Caller) -> JobOutcome {
+        self.init_wait.refuse()?;
         self.refuse_if_removed()?;
         self.learn_level(caller).await?;
 

@@ -27,6 +27,7 @@ impl Proposals {
         operations: Vec<StoreOperation<'_>>,
         caller: &Caller,
     ) -> Result<Vec<u8>, Unanswered> {
+        self.init_wait.refuse()?;
         self.refuse_if_removed()?;
 
         let level = self.learn_level(caller).await?;

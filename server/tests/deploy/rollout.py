@@ -225,6 +225,23 @@ def a_cluster_without_a_majority_returns(crashing: list[str]) -> None:
     assert kubelet.redis(address, "get deletions") == str(kubelet.writes)
 
 
+def pods_without_their_volumes_wait_for_init() -> None:
+    wait_for_healthy(3)
+    kubelet.is_down = True
+    run("kubectl scale statefulset quorate --replicas=0")
+    kubelet.until("all pods are gone", lambda: not kubelet.pods)
+    run("mkdir lost && mv data-quorate-* lost && kubectl scale statefulset quorate --replicas=3")
+
+    kubelet.until("all nodes run", lambda: sum(passes(pod.address, "/metrics") for pod in kubelet.pods.values()) == 3)
+    for pod in kubelet.pods.values():
+        assert passes(pod.address, "/health") and not passes(pod.address, "/ready")
+        assert "check its mount" in kubelet.redis(pod.address, "get deletions")
+
+    kubelet.until("the cluster is founded", lambda: in_pod("quorate-1", "quorate init"))
+    wait_for_healthy(3)
+    assert kubelet.redis(kubelet.pods["quorate-0"].address, "dbsize") == "0"
+
+
 start_control_plane()
 the_last_release_upgrades_pod_by_pod(*sys.argv[1:])
 a_full_stop_turns_tls_on()
@@ -236,4 +253,5 @@ stale_dns_keeps_the_leader()
 a_voter_that_is_needed_stays_although_it_is_not_ready()
 a_cluster_without_a_majority_returns(["quorate-0", "quorate-1", "quorate-2"])
 a_cluster_without_a_majority_returns(["quorate-0", "quorate-2"])
+pods_without_their_volumes_wait_for_init()
 print(f"The cluster took a write during each of {kubelet.writes} deletions, and returned after two outages.")

@@ -67,6 +67,34 @@ fn an_empty_cluster_under_the_old_name_keeps_the_backup_until_it_is_restored_fro
 }
 
 #[test]
+fn a_new_cluster_keeps_the_backup_of_release_17_with_its_name() {
+    let cluster = Cluster::found("sample", &[1]);
+    let file = cluster.folder.path().join("backup");
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/d85b32f3/backup-1");
+    fs::copy(sample, &file).unwrap();
+
+    keeps(&cluster, &file, "is a backup of another cluster");
+    cluster.operate(1, &["restore", text(&file)]);
+    replaces(&cluster, 1, &file);
+}
+
+#[test]
+fn a_backup_and_a_recovered_file_carry_the_founding_id() {
+    let (mut cluster, file) = saved_shop();
+    let id = cluster.status(1)["founding"].as_str().unwrap().to_owned();
+    let bytes = u64::from_str_radix(&id, 16).unwrap().to_le_bytes();
+    let mark = [&b"founding 1"[..], &bytes].concat();
+    let has_id = || fs::read(&file).unwrap().windows(mark.len()).any(|it| it == mark);
+    assert!(has_id());
+
+    cluster.stop(1);
+    fs::remove_file(&file).unwrap();
+    let (is_saved, said) = recover(&cluster, 1, "shop", &[]);
+    assert!(is_saved && said.contains(&format!("The founding id is {id}.")), "{said}");
+    assert!(has_id());
+}
+
+#[test]
 fn a_restore_frees_the_name_at_every_node_but_not_that_of_a_later_backup() {
     let (old, monday) = saved_shop();
     let [tuesday, wednesday] = ["tuesday", "wednesday"].map(|it| old.folder.path().join(it));

@@ -120,14 +120,38 @@ impl Cluster {
         cluster
     }
 
-    /// Starts all nodes, and waits until they serve clients at their newest level.
+    /// Starts all nodes, founds their cluster if they wait for that, and waits until they serve clients at their
+    /// newest level.
     pub(crate) fn start_all(&mut self) {
         let ids: Vec<u64> = self.nodes.keys().copied().collect();
         ids.iter().for_each(|id| self.start(*id));
+        self.init(ids[0]);
         for id in ids {
             self.wait_until_ready(id);
             self.wait_for_level(id);
         }
+    }
+
+    /// Founds the cluster at this node, unless the node has data or runs release 17. With TLS, use
+    /// [`Cluster::operate`].
+    pub(crate) fn init(&self, id: u64) {
+        eventually("the cluster is founded", || {
+            if self.status(id)["waits_for_init"] != true {
+                return Some(());
+            }
+            self.http(id, "POST /init", "127.0.0.1", b"");
+            None
+        });
+    }
+
+    /// Like [`Cluster::init`], for a node with a network namespace of its own.
+    pub(crate) fn init_inside(&self, id: u64) {
+        eventually("the node runs", || self.log(id).find("the node runs"));
+
+        let mut init = Command::new("nsenter");
+        init.args([&format!("--net=/proc/{}/ns/net", self.process_id(id)), QUORATE]);
+        init.args(self.command(id, &["init"]).get_args());
+        eventually("the cluster is founded", || init.output().ok()?.status.success().then_some(()));
     }
 
     pub(crate) fn wait_for_level(&self, id: u64) {

@@ -260,7 +260,7 @@ fn a_node_on_loopback_deals_with_a_new_member_elsewhere_only_with_its_flag() {
         cluster.set_shell(1, &format!("cd {folder}; set -- {wrapper} \"$@\""));
         cluster.add_arguments(1, flags);
         cluster.start(1);
-        eventually("the node runs", || cluster.log(1).find("the node runs"));
+        cluster.init_inside(1);
 
         let enter = format!("--net=/proc/{}/ns/net", cluster.process_id(1));
         cluster.plan(2);
@@ -310,5 +310,6 @@ fn a_node_with_a_password_refuses_the_node_of_another_user_unless_it_trusts_the_
     cluster.stop(1);
     cluster.add_arguments(1, &[NODE_FLAG]);
     cluster.start(1);
+    cluster.init(1);
     cluster.wait_until_ready(2);
 }

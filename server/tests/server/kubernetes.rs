@@ -47,7 +47,7 @@ fn the_page_founds_a_cluster_replaces_a_lost_pod_and_grows() {
         assert_eq!(pods.redis(pod, &["get", "colour"]), "blue");
     }
 
-    // Without their volumes, the first three pods found no empty cluster beside the other two.
+    // Without their volumes, the first three pods take new ids, because the other two have data.
     pods.running.retain(|pod, _| *pod >= 3);
     (0..3).for_each(|pod| fs::remove_dir_all(pods.volume(pod)).unwrap());
     pods.scale(MOST_PODS);
@@ -80,7 +80,7 @@ fn a_volume_that_is_lost_while_all_pods_are_down_founds_nothing() {
     pods.wait_for(0, "startupProbe");
     assert!(pods.probe(0, "livenessProbe") && !pods.probe(0, "readinessProbe"));
     pods.scale(3);
-    (0..3).for_each(|pod| pods.wait_for(pod, "readinessProbe"));
+    pods.init();
     assert_eq!([0, 1, 2].map(|pod| pods.id(pod)), [1, 2, 3]);
     assert_eq!(pods.redis(0, &["set", "colour", "blue"]), "OK");
 
@@ -133,7 +133,7 @@ fn a_pod_without_the_authority_runs_only_if_it_trusts_the_network() {
 
     let clients = ("QUORATE_ALLOW_UNENCRYPTED_CLIENTS", "true");
     (0..3).for_each(|pod| pods.start_with(pod, &[nodes, clients]));
-    (0..3).for_each(|pod| pods.wait_for(pod, "readinessProbe"));
+    pods.init();
     pods.shell("kubectl exec quorate-1 -- quorate status");
     let ping = format!("REDISCLI_AUTH='{PASSWORD}' redis-cli -h {} ping", pods.address(1));
     assert_eq!(pods.shell(&ping), "PONG");
@@ -283,6 +283,9 @@ impl Pods {
                 (0..count).for_each(|pod| self.wait_until_it_runs(pod));
             }
             ["exec", ..] => {
+                if command.contains("quorate init") {
+                    (0..replicas).for_each(|pod| self.wait_until_it_runs(pod));
+                }
                 if command.contains("quorate restore") {
                     assert_eq!(self.redis(0, &["del", "colour"]), "1");
                 }
@@ -299,6 +302,13 @@ impl Pods {
                 self.start(pod);
             }
         }
+    }
+
+    /// Founds the cluster of the first three pods, and waits until they are ready.
+    fn init(&self) {
+        (0..3).for_each(|pod| self.wait_until_it_runs(pod));
+        self.shell("kubectl exec quorate-0 -- quorate init");
+        (0..3).for_each(|pod| self.wait_for(pod, "readinessProbe"));
     }
 
     fn start(&mut self, pod: usize) {

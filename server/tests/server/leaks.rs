@@ -199,6 +199,7 @@ fn start_with_stolen_node(cluster: &mut Cluster, installed: &KeyFolder, old: &Ke
     for id in VOTERS {
         installed.start(cluster, id);
     }
+    old.operate(cluster, 1, &["init"]);
     let address = cluster.plan(STOLEN);
     old.start(cluster, STOLEN);
 

@@ -19,6 +19,7 @@ mod ghosts;
 mod hanging_disks;
 mod healing;
 mod info;
+mod init;
 mod keyspace;
 mod kubernetes;
 mod leaks;

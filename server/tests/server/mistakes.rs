@@ -13,7 +13,7 @@ use crate::damage::{filled, has_all_keys, paths_of, recover, refusal};
 const ALL: [u64; 3] = [1, 2, 3];
 
 /// Waits until the node logs a line with this symptom.
-fn logged(cluster: &Cluster, id: u64, symptom: &str) -> String {
+pub(crate) fn logged(cluster: &Cluster, id: u64, symptom: &str) -> String {
     eventually(&format!("node {id} logs `{symptom}`"), || {
         cluster.log(id).lines().find(|line| line.contains(symptom)).map(str::to_owned)
     })
@@ -21,7 +21,7 @@ fn logged(cluster: &Cluster, id: u64, symptom: &str) -> String {
 
 /// The message has these remedies in this order, and advises no deletion.
 #[track_caller]
-fn assert_advises(message: &str, remedies: &[&str]) {
+pub(crate) fn assert_advises(message: &str, remedies: &[&str]) {
     let mut rest = message;
     for remedy in remedies {
         let Some((_, after)) = rest.split_once(remedy) else { panic!("{remedy}: {message}") };
@@ -113,6 +113,7 @@ fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
         cluster.kill(1);
         use_new_directory(&mut cluster, 1);
         cluster.start(1);
+        cluster.init(1);
         ALL.into_iter().for_each(|id| cluster.wait_until_ready(id));
         set(&cluster, 1, "founded");
         assert!(has_key(&cluster, 3, "founded"));
@@ -120,7 +121,7 @@ fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
 }
 
 #[test]
-fn after_a_start_without_the_volumes_each_node_gets_its_volume_back() {
+fn after_an_init_without_the_volumes_each_node_gets_its_volume_back() {
     const SYMPTOM: &str = "this id was used with another data directory";
 
     fn mount(cluster: &mut Cluster, id: u64) {

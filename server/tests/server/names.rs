@@ -32,6 +32,7 @@ fn a_killed_node_is_found_gone_although_its_name_has_an_unusable_address() {
         cluster.add_arguments(id, &["--trust-node-network", "--trust-client-network"]);
         cluster.start(id);
     }
+    cluster.init_inside(1);
     let has_logged =
         |cluster: &Cluster, id, words: &str| cluster.log(id).contains(words).then_some(());
     for id in 1..=3 {

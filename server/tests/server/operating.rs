@@ -1,7 +1,7 @@
 //! Runs every command of the operator's pages, in the order of `PAGES`.
 //!
 //! Each address `10.0.0.N` of the page is a machine, which has a loopback address and a folder here.
-//! A command with `$ID` founds a cluster: it runs on all new machines that its `--members` name. One
+//! A command with `$ID` stops all nodes, and runs on the machines that its `--members` name. One
 //! with `--join` runs on the machine of its `--id`, and every other command on machine 1.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,8 +25,8 @@ const PAGES: [&str; 11] = [
     "reference/admin-routes.md",
     // Replaces node 3.
     "operate/members.md",
-    // Each of these two moves the key to a new cluster.
     "operate/recover.md",
+    // Moves the key to a new cluster.
     "operate/backups.md",
     "operate/old-copies.md",
     // These two only name metrics.
@@ -49,6 +49,8 @@ struct Machines {
     nodes: BTreeMap<u64, Process>,
     /// The `export` commands so far. They count for all later commands but the nodes.
     exports: String,
+    /// The `--data` of each cluster so far.
+    directories: BTreeSet<String>,
 }
 
 #[test]
@@ -130,6 +132,13 @@ fn the_manual_has_a_section_for_each_admin_route() {
     assert_eq!(sections, routes);
 }
 
+/// The last page restarts the first cluster as it was founded, but the pages between have replaced a member.
+/// So the test founds that cluster again.
+fn init_of_first_cluster() -> Example {
+    let command = "quorate init --config shop-4f1c09/operator.toml".to_owned();
+    Example { command, output: String::new() }
+}
+
 fn docs() -> PathBuf {
     manual::root().join("docs")
 }
@@ -157,6 +166,7 @@ impl Machines {
             dev_port: (10_000..30_000).step_by(10).find(is_free).expect("there are free ports"),
             nodes: BTreeMap::new(),
             exports: String::new(),
+            directories: BTreeSet::new(),
         }
     }
 
@@ -172,22 +182,31 @@ impl Machines {
             let members = command.split([' ', ',']);
             let machines =
                 members.filter_map(|member| member.split_once('=')?.0.parse::<u64>().ok());
-            for machine in machines {
-                // There is no data if this is the first cluster.
-                let _ = fs::remove_dir_all(self.folder.path().join(machine.to_string()));
-                self.start(example, machine);
+            let machines = Vec::from_iter(machines);
+            let is_restart = self.clear_directories(command, &machines);
+            machines.iter().for_each(|machine| self.start(example, *machine));
+            if is_restart {
+                self.finish(&init_of_first_cluster());
             }
         } else if command.starts_with("quorate serve ") {
             let id =
                 command.split_once("--id ").and_then(|(_, id)| id.split(' ').next()?.parse().ok());
             self.start(example, id.expect("the node has a number"));
         } else {
-            if command.starts_with("quorate recover ") {
-                self.nodes.clear();
-            }
             return self.finish(example);
         }
         String::new()
+    }
+
+    /// Removes the data of these machines. Returns whether the command's cluster has run before.
+    fn clear_directories(&mut self, command: &str, machines: &[u64]) -> bool {
+        for machine in machines {
+            // There is no data if this is the first cluster.
+            let _ = fs::remove_dir_all(self.folder.path().join(machine.to_string()));
+        }
+
+        let data = command.split_whitespace().skip_while(|word| *word != "--data").nth(1);
+        !self.directories.insert(data.expect("the node has a directory").to_owned())
     }
 
     /// Starts a command that runs until it is stopped, and waits until it prints what the page shows.
@@ -251,10 +270,9 @@ impl Machines {
             ["quorate", "serve"] => {
                 format!("exec {command}{}{}", usual("--clients", 6379), usual("--admin", 8379))
             }
-            ["quorate", "recover"] => format!("echo yes | {command}"),
-            // The node stops for this command, which works on a copy here, because the page goes on with it.
-            ["quorate", "forget"] => format!(
-                "rm -rf copy; cp -r /var/lib/quorate copy; {}",
+            // The node stops for these commands. Here they work on a copy, because the pages go on with the node.
+            ["quorate", "forget" | "recover"] => format!(
+                "rm -rf copy; cp -r /var/lib/quorate copy; echo yes | {}",
                 command.replace("/var/lib/quorate", "copy")
             ),
             _ if command.starts_with("quorate ") || command.contains("| quorate ") => {

@@ -191,19 +191,12 @@ fn a_restore_over_live_keys_skips_a_key_that_has_expired_in_the_backup() {
 #[test]
 fn a_new_cluster_begins_at_the_newest_level_although_a_founder_is_down() {
     let mut cluster = Cluster::plan_founding("begun", &[1, 2, 3]);
-    // The founder stops after the founders have met, and before they elect a leader.
+    // The founder stops after the founding, and before the nodes elect a leader.
     for id in 1..=3 {
         cluster.add_arguments(id, &["--election-timeout", "3s"]);
         cluster.start(id);
     }
-    for id in 1..=3 {
-        eventually("the founders have met", || {
-            let status = cluster.status(id);
-            let has_met =
-                status["missing_founders"] == json!([]) && status["unreachable"] == json!({});
-            has_met.then_some(())
-        });
-    }
+    cluster.init(1);
     cluster.kill(3);
     [1, 2].into_iter().for_each(|id| cluster.wait_until_ready(id));
 

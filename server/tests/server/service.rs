@@ -154,7 +154,7 @@ fn the_example_configuration_runs_a_node_with_every_metric_of_the_alerts() {
     cluster.start(1);
 
     // With the flag, the harness adds the node's id to its address.
-    cluster.operate(1, &["status", "--config", &file, "--authority", &authority]);
+    cluster.operate(1, &["init", "--config", &file, "--authority", &authority]);
     assert!(!Client::new(cluster.port(1)).try_call("AUTH word").is_ok_and(|it| it == "+OK\r\n"));
     let set = |password: &str| {
         let mut client = Command::new("redis-cli");

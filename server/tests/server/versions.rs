@@ -6,12 +6,14 @@ mod repair;
 
 use std::path::{Path, PathBuf};
 
+use crate::backup_files::replaces;
 use crate::client::{Client, request};
 use crate::client_kinds::{
     ask_all_but_the_replicas, check_plain_clients, check_reader, check_shared_connections,
 };
-use crate::cluster::{Cluster, QUORATE, eventually, has};
+use crate::cluster::{Cluster, QUORATE, eventually, has, text};
 use crate::every_command;
+use crate::init::common_id;
 use crate::load::Load;
 use crate::sentinel_port::Sentinels;
 use crate::sentinel_roles::roles;
@@ -70,6 +72,10 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     let mut cluster = Cluster::found_with(released, "versions", &[1, 2, 3]);
     let old_level = known_level(&cluster, 1);
     let load = Load::start(3, [1, 2, 3].map(|id| cluster.port(id)).into());
+    let [nightly, unused] = ["nightly", "unused"].map(|it| cluster.folder.path().join(it));
+    cluster.operate(1, &["backup", text(&nightly)]);
+    cluster.operate(1, &["backup", text(&unused)]);
+
     replace(&mut cluster, 1, new);
     exercise(&cluster, &[1, 2, 3]);
     replace(&mut cluster, 2, new);
@@ -86,14 +92,21 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     load.use_ports([1, 2, 4].map(|id| cluster.port(id)).into());
     cluster.operate(1, &["members", "replace", "3", &four]);
     cluster.wait_until_ready(4);
-    // While the level has not risen, a node can go back.
+    replaces(&cluster, 1, &nightly);
+
+    // While a member is old, a node can go back.
     replace(&mut cluster, 2, released);
     exercise(&cluster, &[1, 2, 4]);
     replace(&mut cluster, 2, new);
     Client::new(cluster.port(2)).check(&[("PUBLISH a b", ":0")]);
     assert_eq!(cluster.status(2)["level"], old_level);
+    assert!([1, 2].iter().all(|id| cluster.status(*id)["founding"].is_null()));
+
     replace(&mut cluster, 4, new);
     [1, 2, 4].into_iter().for_each(|id| cluster.wait_for_level(id));
+    let founding = common_id(&cluster, &[1, 2, 4]);
+    replaces(&cluster, 4, &nightly);
+    replaces(&cluster, 2, &unused);
     Client::new(cluster.port(2)).check(&[
         ("EXPIRE n 9 GT", ":0"),
         ("EVAL return(1) 0", ":1"),
@@ -119,18 +132,16 @@ fn a_rolling_upgrade_under_load_loses_no_write() {
     let writes: usize = acknowledged.iter().map(Vec::len).sum();
     println!("all {writes} acknowledged writes are at all nodes");
 
-    if old_level < known_level(&cluster, 4) {
-        an_old_program_is_refused(&mut cluster, released);
-    } else {
-        // The level has not risen, so the old program still runs a node and operates the cluster.
-        replace(&mut cluster, 4, released);
-        cluster.use_operator(released);
-        exercise(&cluster, &[1, 2, 4]);
-        cluster.stop(4);
-    }
+    // A nightly job may still run the old program.
+    cluster.use_operator(released);
+    exercise(&cluster, &[1, 2, 4]);
+    replaces(&cluster, 1, &nightly);
+    cluster.use_operator(new);
+
+    an_old_program_is_refused(&mut cluster, released);
     cluster.use_program(4, new);
     cluster.start(4);
-    cluster.wait_until_ready(4);
+    assert_eq!(common_id(&cluster, &[1, 2, 4]), founding);
     Client::new(cluster.port(4)).check(&[("GET w0:0", "$1\r\n0")]);
 }
 

@@ -21,7 +21,8 @@ pub(crate) fn closed_clients(cluster: &Cluster, id: u64, reason: &str) -> Option
 
 #[test]
 fn only_a_doubtful_setting_gets_a_warning_that_names_it() {
-    let mut cluster = Cluster::plan_founding("doubts", &[1]);
+    let mut cluster = Cluster::found("doubts", &[1]);
+    cluster.stop(1);
     for (setting, flag) in [
         ("ADVERTISE_CLIENTS=0.0.0.0:6379", Some("--advertise-clients")),
         ("ADVERTISE_CLIENTS=[::]:6379", Some("--advertise-clients")),
@@ -36,6 +37,7 @@ fn only_a_doubtful_setting_gets_a_warning_that_names_it() {
         ("SCRUB_PERIOD=30m", None),
         ("SCRUB_PERIOD=2months", None),
     ] {
+        std::fs::remove_file(cluster.folder.path().join("1.log")).unwrap();
         cluster.set_shell(1, &format!("export 'QUORATE_{setting}'"));
         cluster.start(1);
         eventually("the node runs", || cluster.log(1).find("the node runs"));
@@ -43,7 +45,6 @@ fn only_a_doubtful_setting_gets_a_warning_that_names_it() {
         let found = warnings(&cluster, 1);
         assert_eq!(found.len(), flag.iter().len(), "{setting}: {found:?}");
         assert!(flag.is_none_or(|flag| found[0].contains(flag)), "{setting}: {found:?}");
-        std::fs::remove_file(cluster.folder.path().join("1.log")).unwrap();
     }
 }
 

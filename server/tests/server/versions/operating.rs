@@ -8,6 +8,7 @@ use crate::backup_files::{keeps, replaces, write};
 use crate::client::Client;
 use crate::cluster::{Cluster, QUORATE, text};
 use crate::hanging_disks::{node_2_must_stay, prepare_hang};
+use crate::init::common_id;
 
 #[test]
 fn a_nightly_backup_goes_on_through_an_upgrade_and_the_release_restores_it() {
@@ -25,6 +26,7 @@ fn a_nightly_backup_goes_on_through_an_upgrade_and_the_release_restores_it() {
     keeps(&other, &file, "is a backup of another cluster");
 
     replace(&mut shop, 1, Path::new(QUORATE));
+    common_id(&shop, &[1]);
     Client::new(shop.port(1)).check(&[("DEL c", ":1"), ("HSET h x y", ":1")]);
     keeps(&shop, &foreign, "is a backup of another cluster");
     replaces(&shop, 1, &file);

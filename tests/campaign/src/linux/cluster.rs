@@ -78,8 +78,11 @@ impl Seat {
 /// How many seconds the clock of each machine is ahead.
 const CLOCKS: [i64; 5] = [0, 60, -60, 30, -30];
 
+/// How long the nodes may take to start, and to elect their first leader.
+const FOUNDING: Duration = Duration::from_secs(120);
+
 impl Cluster {
-    /// Starts the nodes `1..=size`.
+    /// Starts the nodes `1..=size`, and founds their cluster.
     pub(crate) fn start(
         programs: Programs,
         folder: &Path,
@@ -101,8 +104,31 @@ impl Cluster {
         let folder = folder.to_owned();
         let mut cluster =
             Cluster { programs, new_ids: 0, faketime, folder, has_leases, network, nodes };
-        (1..=size).try_for_each(|node| cluster.run(node))?;
+        cluster.found()?;
         Ok(cluster)
+    }
+
+    /// All founders must run one release. So in a mixed cluster, all begin with the other program.
+    fn found(&mut self) -> Result<(), Failure> {
+        let tested = self.programs.tested.clone();
+        self.programs.tested = self.programs.other.clone().unwrap_or_else(|| tested.clone());
+        (1..=self.size()).try_for_each(|node| self.run(node))?;
+
+        let began = Instant::now();
+        while !(1..=self.size()).all(|node| self.report(node).is_ok_and(|it| it["leader"].is_u64())) {
+            // Release 17 has no such command, and founds its cluster by itself.
+            let said = self.operate(1, "init")?.err().unwrap_or_default();
+            if began.elapsed() > FOUNDING {
+                return Err(format!("the cluster does not begin. {said}").into());
+            }
+            std::thread::sleep(Duration::from_millis(100));
+        }
+
+        self.programs.tested = tested;
+        if self.is_mixed() {
+            (1..=self.size()).step_by(2).try_for_each(|node| self.restart(node))?;
+        }
+        Ok(())
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
