@@ -64,7 +64,8 @@ pub(super) async fn backup(
 
     let data = admin.proposals.store.now();
     let node = &admin.node;
-    let origin = BackupOrigin::new(node.founding(), node.id(), &node.directories(), node.view().term, &data);
+    let origin =
+        BackupOrigin::new(node.founding(), node.id(), &node.directories(), node.view().term, &data);
     Ok(stream::body(move |out| {
         let _turn = turn;
         data.write_backup_from(&origin.to_bytes(), out)

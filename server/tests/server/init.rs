@@ -116,8 +116,15 @@ fn a_node_that_waits_refuses_each_kind_of_request_at_once() {
     let began = Instant::now();
     let mut client = Client::new(cluster.port(1));
     client.check(&[("PING", "+PONG")]);
-    let requests =
-        ["GET a", "INCR a", "WATCH a", "DBSIZE", "EVAL return(1) 0", "PUBLISH a b", "PUBSUB NUMPAT"];
+    let requests = [
+        "GET a",
+        "INCR a",
+        "WATCH a",
+        "DBSIZE",
+        "EVAL return(1) 0",
+        "PUBLISH a b",
+        "PUBSUB NUMPAT",
+    ];
     for request in requests {
         assert_advises(&client.call(request), &ADVICE);
     }
@@ -228,9 +235,8 @@ fn a_node_that_joins_founds_nothing_and_takes_the_id_of_its_cluster() {
 /// What the node says of this peer's founding, if that is another one.
 fn other_founding(cluster: &Cluster, id: u64, peer: u64) -> Option<String> {
     let status = cluster.status(id);
-    let is_it = |it: &&Value| {
-        it["kind"] == "other_founding" && (it["to"] == peer || it["from"] == peer)
-    };
+    let is_it =
+        |it: &&Value| it["kind"] == "other_founding" && (it["to"] == peer || it["from"] == peer);
     Some(status["troubles"].as_array()?.iter().find(is_it)?["text"].as_str()?.to_owned())
 }
 

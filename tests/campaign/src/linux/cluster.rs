@@ -115,7 +115,8 @@ impl Cluster {
         (1..=self.size()).try_for_each(|node| self.run(node))?;
 
         let began = Instant::now();
-        while !(1..=self.size()).all(|node| self.report(node).is_ok_and(|it| it["leader"].is_u64())) {
+        while !(1..=self.size()).all(|node| self.report(node).is_ok_and(|it| it["leader"].is_u64()))
+        {
             // Release 17 has no such command, and founds its cluster by itself.
             let said = self.operate(1, "init")?.err().unwrap_or_default();
             if began.elapsed() > FOUNDING {
