@@ -29,7 +29,9 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
-use quorate::tcp::{ClusterId, LinkState, Security, TcpTransport, TransportStatus};
+use quorate::tcp::{
+    ClusterId, Fault, LinkState, Objection, Security, TcpTransport, TransportStatus,
+};
 use quorate::{Handle, NodeId, RoleName};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -202,6 +204,9 @@ impl Admin {
             let reason = match &peer.link {
                 LinkState::Connected(_) => continue,
                 LinkState::Connecting => "connecting".to_owned(),
+                LinkState::Down(
+                    Fault::Refused(Objection::Founding) | Fault::TurnedAway(Objection::Founding),
+                ) if network.waits_for_init => "it answers, but no cluster has begun".to_owned(),
                 LinkState::Down(fault) => fault.to_string(),
             };
             reasons.insert(id.0, reason);

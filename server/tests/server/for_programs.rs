@@ -55,7 +55,7 @@ fn the_status_has_each_field_of_the_manual() {
         "voters": [1], "learners": [2], "is_changing": false, "is_joint": false,
         "is_removed": false, "missing_founders": [], "old_copies": [], "diverged_leader": null,
         "has_lost_snapshot": false,
-        "state_differs": false,
+        "state_differs": false, "waits_for_init": false,
     });
     for (field, value) in expected.as_object().unwrap() {
         assert_eq!(&status[field], value, "{field}");
@@ -106,6 +106,7 @@ fn each_refusal_has_its_status_code() {
         ("POST /transfer", r#"{"to":9}"#, 409),
         ("POST /members", r#"{"remove":[9]}"#, 409),
         ("POST /campaign", "", 409),
+        ("POST /init", "", 409),
         ("POST /readmit", r#"{"id":9}"#, 409),
         ("POST /restore", "no backup", 409),
     ] {

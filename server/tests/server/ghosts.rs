@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::client::Client;
 use crate::cluster::{Cluster, eventually, free_port};
 use crate::damage::recover;
+use crate::init::await_founders;
 use crate::links::Links;
 
 const ALL: [u64; 3] = [1, 2, 3];
@@ -334,13 +335,14 @@ fn an_operator_readmits_a_node_and_a_later_copy_is_still_refused() {
 #[test]
 fn a_late_founder_needs_no_founder_that_has_died_since() {
     let mut cluster = Cluster::plan_founding("late", &ALL);
-    // This is its register if a crash comes before its last confirmation, but for the nodes that it has met.
-    cluster.start(3);
-    eventually("the node runs", || cluster.log(3).contains("the node runs").then_some(()));
-    cluster.stop(3);
+    ALL.into_iter().for_each(|id| cluster.start(id));
+    await_founders(&cluster, 3);
+
+    // This is its register if a crash comes before it hears of `quorate init`.
     let register = cluster.directory(3).join("node/register");
     let founding = std::fs::read(&register).expect("the directory has a register");
-    cluster.start_all();
+    cluster.init(1);
+    ALL.into_iter().for_each(|id| cluster.wait_until_ready(id));
     [2, 3].into_iter().for_each(|id| cluster.stop(id));
     std::fs::write(&register, founding).expect("the directory is writable");
     cluster.start(3);

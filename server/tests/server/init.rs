@@ -23,7 +23,7 @@ fn started(name: &str, ids: &[u64]) -> Cluster {
 }
 
 /// Waits until the node has an answer of every founder.
-fn await_founders(cluster: &Cluster, id: u64) {
+pub(crate) fn await_founders(cluster: &Cluster, id: u64) {
     eventually("the founders have met", || {
         (cluster.status(id)["missing_founders"] == json!([])).then_some(())
     });
@@ -107,7 +107,7 @@ fn nodes_without_their_volumes_wait_and_give_no_held_lock_to_a_second_client() {
 
 #[test]
 fn a_node_that_waits_refuses_each_kind_of_request_at_once() {
-    let mut cluster = Cluster::plan_founding("prompt", &[1]);
+    let mut cluster = Cluster::plan_founding("prompt", &ALL);
     // A request that waited for a leader would take four of these timeouts.
     cluster.add_arguments(1, &["--election-timeout", "20s"]);
     cluster.start(1);
@@ -187,7 +187,7 @@ fn init_founds_nothing_while_a_founder_is_down_although_it_has_answered_before()
     cluster.kill(3);
 
     let refused = cluster.quorate(1, &["init"]).expect_err("node 3 is down");
-    assert!(refused.contains("node 3") && !refused.contains("node 2"), "{refused}");
+    assert!(refused.contains("Node 3") && !refused.contains("Node 2"), "{refused}");
 
     // The failed command has no later effect.
     cluster.start(3);
@@ -209,7 +209,7 @@ fn init_founds_nothing_beside_a_node_that_belongs_to_a_cluster() {
     [1, 2].into_iter().for_each(|id| assert_waits(&cluster, id));
 
     let refused = cluster.quorate(1, &["init"]).expect_err("node 3 has data");
-    assert!(refused.contains("node 3"), "{refused}");
+    assert!(refused.contains("Node 3"), "{refused}");
     [1, 2].into_iter().for_each(|id| assert_waits(&cluster, id));
 
     [1, 2].into_iter().for_each(|id| exchange_volume(&mut cluster, id, MOUNT));

@@ -122,7 +122,7 @@ fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
 
 #[test]
 fn after_an_init_without_the_volumes_each_node_gets_its_volume_back() {
-    const SYMPTOM: &str = "this id was used with another data directory";
+    const SYMPTOM: &str = "the other node belongs to the founding";
 
     fn mount(cluster: &mut Cluster, id: u64) {
         let path = cluster.directory(id);
@@ -147,16 +147,7 @@ fn after_an_init_without_the_volumes_each_node_gets_its_volume_back() {
         String::from_utf8(printed).ok().filter(|it| it.contains(SYMPTOM))
     });
     for message in [status, logged(&cluster, 1, SYMPTOM), logged(&cluster, 2, SYMPTOM)] {
-        assert_advises(
-            &message,
-            &[
-                "keep all directories",
-                "the mount and the path at every node",
-                "back up any writes",
-                "new id",
-                "right data",
-            ],
-        );
+        assert_advises(&message, &["keep all directories", "the mounts", "back up its data"]);
     }
 
     let backup = cluster.folder.path().join("meanwhile.backup");

@@ -50,7 +50,9 @@ fn only_a_doubtful_setting_gets_a_warning_that_names_it() {
 
 #[test]
 fn a_client_is_counted_and_logged_only_if_the_node_closes_it() {
-    let mut cluster = Cluster::plan_founding("closings", &[1]);
+    let mut cluster = Cluster::found("closings", &[1]);
+    cluster.stop(1);
+    std::fs::remove_file(cluster.folder.path().join("1.log")).unwrap();
     cluster.set_shell(1, "ulimit -n 128");
     cluster.start_all();
     for request in ["QUIT\r\n", "*x\r\n", "POST / HTTP/1.1\r\nHost: a\r\n\r\n"] {

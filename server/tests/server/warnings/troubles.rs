@@ -41,9 +41,11 @@ fn lines_with(text: &str, words: &str) -> Vec<String> {
 }
 
 fn await_no_trouble(cluster: &Cluster) {
-    eventually("the status is only a table", || {
+    eventually("the status is only a table and the founding id", || {
         let status = status(cluster, 1);
-        let is_table = status.lines().all(|line| line.starts_with(' '));
+        let is_table = status
+            .lines()
+            .all(|line| line.starts_with(' ') || line.starts_with("The founding id is"));
         (is_table && status.contains("leader")).then_some(())
     });
 }
