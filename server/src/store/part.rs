@@ -46,11 +46,6 @@ impl<'a> KeyPart<'a> {
         }
     }
 
-    /// The database, the name and the end of the key.
-    pub(crate) fn head(&self) -> (u8, &[u8], Option<u64>) {
-        (self.database, self.key, self.end)
-    }
-
     /// The lowest level whose nodes can read this part: see `level.rs`.
     pub(super) fn level(&self) -> u32 {
         match self.content {

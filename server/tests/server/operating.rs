@@ -135,7 +135,8 @@ fn the_manual_has_a_section_for_each_admin_route() {
 /// The last page restarts the first cluster as it was founded, but the pages between have replaced a member.
 /// So the test founds that cluster again.
 fn init_of_first_cluster() -> Example {
-    let command = "quorate init --config shop-4f1c09/operator.toml".to_owned();
+    let command =
+        "quorate init --config shop-4f1c09/operator.toml --admin 1=10.0.0.1:8379".to_owned();
     Example { command, output: String::new() }
 }
 

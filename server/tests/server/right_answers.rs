@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use serde_json::json;
-
 use crate::client::{Client, request};
 use crate::cluster::{Cluster, eventually, text};
 
