@@ -65,7 +65,8 @@ struct Inboxes {
 /// Puts the check in front of a wire with letters. Its two tasks end when the node drops the inboxes.
 pub(crate) fn checked(wire: Wire, register: Register) -> Wire {
     let Wire { transport, packets, letters: Some(letters) } = wire else { return wire };
-    let check = Arc::new(CheckedTransport { inner: transport, register, peers: PlainLock::default() });
+    let check =
+        Arc::new(CheckedTransport { inner: transport, register, peers: PlainLock::default() });
 
     let (packets_in, checked_packets) = inbox(ITEMS, BYTES);
     let (letters_in, checked_letters) = inbox(ITEMS, BYTES);

@@ -77,7 +77,8 @@ pub(super) async fn backup(
 
     let data = admin.proposals.store.now();
     let node = &admin.node;
-    let origin = BackupOrigin::new(node.id(), &node.directories(), node.view().term, &data);
+    let origin =
+        BackupOrigin::new(node.founding(), node.id(), &node.directories(), node.view().term, &data);
     let side = if wants_own_keys { backup::DIFFERING } else { b"" };
     Ok(stream::body(move |out| {
         let _turn = turn;
