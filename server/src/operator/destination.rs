@@ -169,7 +169,7 @@ fn may_replace(mut old: &File, new: &File, lineages: &[Lineage]) -> Result<(), K
 
 fn has_differing_keys(mut backup: &File) -> io::Result<bool> {
     backup.rewind()?;
-    backup::number(&mut backup)?;
+    backup::number::<8>(&mut backup)?;
     Ok(backup::read_text(&mut backup)?.ends_with(backup::DIFFERING))
 }
 
