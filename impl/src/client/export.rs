@@ -9,6 +9,7 @@ use thiserror::Error;
 use super::handle::Handle;
 use crate::driver::clients::reads::{ReadError, ReadLevel};
 use crate::driver::errors::Stopped;
+use crate::peers::Register;
 
 /// Why [`Handle::export`] has written no export.
 #[derive(Debug, Error)]
@@ -36,9 +37,11 @@ impl Handle {
     /// The export contains all that a [read](Handle::read) at this `level` would see. With
     /// [`ReadLevel::Stale`], a node needs no quorum for it, and also exports a [state that differs](Handle::state_differs).
     ///
-    /// The file gets its name only when it is complete. It may replace an export of an earlier state, but
-    /// neither a newer export nor any other data. The call removes the `.part` files that dead exports to this
-    /// name have left. The export of a state that differs replaces nothing. It is read-only, so no export replaces it.
+    /// The file gets its name only when it is complete. It may replace an earlier export of this cluster, or one
+    /// from which the cluster was restored. It replaces no other data, and no export of another
+    /// [founding](Handle::founding): move such a file away first. The export of a state that differs replaces nothing.
+    /// It is read-only, so no export replaces it. The call removes the `.part` files that dead exports to this name
+    /// have left.
     /// A node writes one export at a time. Dropping the future cancels the export.
     ///
     /// # Errors
@@ -49,6 +52,12 @@ impl Handle {
         file: impl Into<PathBuf>,
     ) -> Result<EntryId, ExportError> {
         let file = file.into();
+        // Without its id, the node could not tell whose file it replaces.
+        if self.shared.register.as_ref().is_some_and(Register::is_founding) {
+            let source = io::Error::other("the cluster has not begun. Start all its founders");
+            return Err(ExportError::Write { file, source });
+        }
+
         match self.read(level).await {
             Err(ReadError::StateDiffers) if level == ReadLevel::Stale => {
                 tracing::warn!(node = %self.shared.id, "exports a state that differs from the other members' states");

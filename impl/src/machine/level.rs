@@ -13,6 +13,9 @@ use crate::storage::state::STUB;
 /// Level 2 has the comparison of the replicas.
 const LIBRARY: u32 = 3;
 
+/// From this level on, the log and the snapshots may have a founding id.
+const FOUNDING_IDS: u32 = 3;
+
 /// From this level on, the comparison confirms its suspicions, and a node checks its replay.
 const WITH_EVIDENCE: u32 = 3;
 
@@ -39,8 +42,8 @@ impl ClusterLevel {
         ClusterLevel { library: LIBRARY, machine }
     }
 
-    /// The level to which a program raises its cluster. Only a typed value and a state machine with digests need the
-    /// library's level, so any other cluster logs no entry for it.
+    /// The level to which a program raises its cluster. Only a typed value, a state machine with digests and a cluster
+    /// without a founding id need the library's level, so any other cluster logs no entry for it.
     pub(crate) fn wanted(self, needs_library: bool) -> ClusterLevel {
         ClusterLevel { library: if needs_library { self.library } else { 0 }, ..self }
     }
@@ -48,6 +51,10 @@ impl ClusterLevel {
     /// Whether a member may run release 5.
     pub(crate) fn admits_release_5(self) -> bool {
         self.library < WITHOUT_RELEASE_5
+    }
+
+    pub(crate) fn has_founding_ids(self) -> bool {
+        self.library >= FOUNDING_IDS
     }
 
     /// Whether all members read the comparison's entries and snapshots of release 18.

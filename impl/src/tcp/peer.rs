@@ -4,8 +4,8 @@
 //! still fill the buffers of TCP, and the next heartbeat would wait behind it.
 
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
@@ -32,7 +32,7 @@ use super::snapshot;
 use super::status::{LinkState, PeerStatus, SnapshotTransfer};
 use super::trouble::{LinkTrouble, TroubleKind};
 use super::wire_error::WireError;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, PlainNumber, lock};
 use crate::runtime::task::panics;
 use crate::storage::record::Payload;
 use crate::telemetry::traffic::{Moved, PeerTraffic};
@@ -43,7 +43,7 @@ use crate::transport::inbox::Weighed;
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
     /// The address of the connection, or the most promising one if there is no connection.
-    address: Mutex<String>,
+    address: PlainLock<String>,
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) process: PeerProcess,
     packets: SendQueue<Packet>,
@@ -51,11 +51,11 @@ pub(crate) struct Peer {
     pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
     link: watch::Sender<LinkState>,
     /// Since when a missing connection for packets, in either direction, counts as an outage.
-    outage_clock: Mutex<Instant>,
+    outage_clock: PlainLock<Instant>,
     /// The address that the last connection was opened to. No handshake has confirmed it.
-    reached_at: Mutex<Option<IpAddr>>,
-    sent: AtomicU64,
-    unsendable: AtomicU64,
+    reached_at: PlainLock<Option<IpAddr>>,
+    sent: PlainNumber,
+    unsendable: PlainNumber,
 }
 
 impl Peer {
@@ -67,17 +67,17 @@ impl Peer {
     ) -> Peer {
         Peer {
             id,
-            address: Mutex::new(address),
+            address: PlainLock::new(address),
             dialer: Dialer::new(shared.limits.connect_patience),
             process: PeerProcess::new(id),
             packets: SendQueue::new(&shared.limits),
             letters: SendQueue::new(&shared.limits),
             snapshot,
             link: watch::Sender::new(LinkState::Connecting),
-            outage_clock: Mutex::new(Instant::now()),
-            reached_at: Mutex::default(),
-            sent: AtomicU64::new(0),
-            unsendable: AtomicU64::new(0),
+            outage_clock: PlainLock::new(Instant::now()),
+            reached_at: PlainLock::default(),
+            sent: PlainNumber::new(0),
+            unsendable: PlainNumber::new(0),
         }
     }
 
@@ -148,6 +148,10 @@ impl Peer {
 
         // The clock is read last, because it restarts before a connection is shown as ended.
         let lasted = lock(&self.outage_clock).elapsed();
+        if let Some(Fault::OtherFounding { .. }) = fault {
+            let kind = TroubleKind::OtherFounding;
+            return Some(LinkTrouble { sender, receiver, kind, lasted, fault });
+        }
         if !shared.failures.is_lasting(lasted) || shared.book.is_outsider(self.id) {
             return None;
         }
@@ -201,6 +205,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
     loop {
         let since = Instant::now();
         let mut lasted = Duration::ZERO;
+        let belonging = shared.register.belonging();
         let fault = match link::open(shared, peer, Purpose::Messages).await {
             Ok(link) => {
                 // A restart explains why the last connection has ended, and may have cured a full disk.
@@ -226,8 +231,10 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
         }
         // The next attempt shows whether the peer is gone, so the connection's time counts as a pause.
         let pause = backoff.wait().saturating_sub(lasted);
-        if !pause.is_zero() {
-            tokio::time::sleep(pause).await;
+        // The peer should hear at once that the founding has come further.
+        let has_news = shared.book.wait_until(|book| book.register().belonging() != belonging);
+        if !pause.is_zero() && tokio::time::timeout(pause, has_news).await.is_ok() {
+            backoff.reset();
         }
     }
 }
@@ -242,7 +249,7 @@ async fn use_connection(shared: &TransportState, peer: &Peer, link: PeerConnecti
     );
 
     let span = info_span!("connection", direction = "out", node = %shared.me.id, peer = %peer.id);
-    let disowned = disowned(shared, peer.id, link.directory);
+    let disowned = disowned(shared, peer.id, link.directory, link.is_early);
     let introducer = Some(Introducer::default());
     let packets = send_queued(shared, peer, link, &peer.packets, codec::encode_in, introducer);
     let both = async {
@@ -275,7 +282,8 @@ impl Outage {
     /// Shows and logs why there is still no connection.
     fn go_on(&mut self, shared: &TransportState, peer: &Peer, fault: &Fault) {
         // The program's list may name a removed node for good.
-        let is_needed = !shared.book.is_outsider(peer.id);
+        let is_needed =
+            !shared.book.is_outsider(peer.id) || matches!(fault, Fault::OtherFounding { .. });
         if !is_needed || fault.is_not_yet() {
             peer.restart_outage_clock();
         }
@@ -359,7 +367,7 @@ async fn send_queued<T: Weighed>(
 ) -> Fault {
     let limits = &shared.limits;
     let (reader, mut writer) = tokio::io::split(link.stream);
-    let heard = AtomicU64::new(0);
+    let heard = PlainNumber::new(0);
     let answers = count_pongs(FrameReader::new(reader, link.version, 0, None), &heard);
     tokio::pin!(answers);
 
@@ -452,7 +460,7 @@ fn put_letter(
 }
 
 /// Counts the pongs until the connection ends. The peer sends them without being asked.
-async fn count_pongs<R>(mut frames: FrameReader<R>, heard: &AtomicU64) -> Fault
+async fn count_pongs<R>(mut frames: FrameReader<R>, heard: &PlainNumber) -> Fault
 where
     R: tokio::io::AsyncRead + Unpin,
 {
@@ -471,7 +479,7 @@ pub(crate) async fn write(
     bytes: &[u8],
     patience: Duration,
 ) -> Result<(), Fault> {
-    write_to(writer, bytes, patience, &AtomicU64::new(0)).await
+    write_to(writer, bytes, patience, &PlainNumber::new(0)).await
 }
 
 /// Like [`write`], but the peer may accept nothing for longer, as long as `heard` grows.
@@ -479,7 +487,7 @@ async fn write_to(
     writer: &mut (impl AsyncWrite + Unpin),
     mut bytes: &[u8],
     patience: Duration,
-    heard: &AtomicU64,
+    heard: &PlainNumber,
 ) -> Result<(), Fault> {
     loop {
         let before = heard.load(Ordering::Relaxed);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::{Configuration, NodeId};
@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, broadcast};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::failures::Failures;
-use super::founding;
+use super::founding::{self, InitError};
 use super::frame_budget::FrameBudget;
 use super::greeting::Purpose;
 use super::half_open::HalfOpen;
@@ -32,9 +32,10 @@ use super::tls::{Security, TlsError};
 use super::trouble::LinkTrouble;
 use super::{incoming, introductions};
 use crate::peers::addresses::Addresses;
+use crate::peers::founding::FoundingId;
 use crate::peers::{AddressBook, Register};
 use crate::runtime::limits::LimitsError;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 use crate::runtime::task::{AbortOnDrop, panics};
 use crate::storage::ChunkStore;
 use crate::storage::record::Payload;
@@ -104,7 +105,7 @@ pub struct Arrivals {
 /// A transport that connects nodes over TCP. Dropping it closes all connections.
 pub struct TcpTransport {
     shared: Arc<TransportState>,
-    root: Mutex<Option<JoinHandle<()>>>,
+    root: PlainLock<Option<JoinHandle<()>>>,
 }
 
 impl TcpTransport {
@@ -186,7 +187,7 @@ impl TcpTransport {
             chunks,
             transfers: TransferPermits::default(),
             receiving: Receiving::default(),
-            peers: Mutex::default(),
+            peers: PlainLock::default(),
             visits: Visits::default(),
             failures: Failures::new(id, limits.silence),
             strangers: Arc::new(Semaphore::new(limits.connections)),
@@ -200,7 +201,7 @@ impl TcpTransport {
             while panics(state.me.id, "accepting peers", run(&state, &listener, &mut tasks)).await {
             }
         });
-        let root = Mutex::new(Some(root));
+        let root = PlainLock::new(Some(root));
         Ok((TcpTransport { shared, root }, Arrivals { packets, letters }))
     }
 
@@ -228,6 +229,17 @@ impl TcpTransport {
         self.shared.book.import(id, address);
     }
 
+    /// Founds the cluster whose founders have begun with [`Begin::Wait`](crate::Begin::Wait). Call it once, at any
+    /// founder. All founders must answer within ten seconds, and none may belong to a cluster.
+    ///
+    /// **Call this on an operator's word, and never because a node waits.** Its disk may be missing.
+    ///
+    /// # Errors
+    /// [`InitError`] says why no cluster was founded.
+    pub async fn init(&self) -> Result<FoundingId, InitError> {
+        founding::init(&self.shared).await
+    }
+
     /// The current status.
     #[must_use]
     pub fn status(&self) -> TransportStatus {
@@ -245,6 +257,7 @@ impl TcpTransport {
             inbox: inbox.items(),
             inbox_bytes: inbox.bytes(),
             missing_founders: self.shared.register.missing_founders(),
+            waits_for_init: self.shared.register.waits_for_init(),
             turned_away,
             last_turned_away,
         }
@@ -430,7 +443,7 @@ async fn chores(shared: &Arc<TransportState>) {
             super::expiry::warn_of_expiry(shared.me.id, tls.clone()).await;
         }
     };
-    let missing = founding::warn_of_missing(Arc::clone(shared));
+    let missing = founding::warn_while_founding(Arc::clone(shared));
     let history = introductions::keep_saving_history(shared);
     tokio::join!(introductions::keep_saving(Arc::clone(shared)), history, missing, expiry);
 }

@@ -6,6 +6,7 @@ mod client_port;
 mod clock;
 mod data;
 mod discovery;
+mod init;
 mod leader_removal;
 pub(crate) mod lineage;
 pub(crate) mod listener;
@@ -28,7 +29,9 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
-use quorate::tcp::{ClusterId, LinkState, Security, TcpTransport, TransportStatus};
+use quorate::tcp::{
+    ClusterId, Fault, LinkState, Objection, Security, TcpTransport, TransportStatus,
+};
 use quorate::{Handle, NodeId, RoleName};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -103,6 +106,7 @@ fn router(admin: Arc<Admin>) -> Router {
     Router::new()
         .route("/status", get(nodes::status))
         .route("/nodes", get(nodes::nodes))
+        .route("/init", post(init::init))
         .route("/members", post(nodes::members))
         .route("/transfer", post(nodes::transfer))
         .route("/campaign", post(change::campaign))
@@ -154,6 +158,8 @@ impl Admin {
         Ok(NodeReport {
             id: status.id.0,
             cluster: self.cluster.to_string(),
+            founding: self.node.founding().map(|id| id.to_string()),
+            waits_for_init: network.waits_for_init,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             clients: self.clients.clone(),
             role: role(status.role).to_owned(),
@@ -184,7 +190,7 @@ impl Admin {
             contradicts_log: self.node.comparison().contradicted.contains(&self.node.id()),
             compared: self.node.comparison().compared.0,
             commit_obstacle: self.node.commit_obstacle().map(|it| it.to_string()),
-            lineage: Some(self.lineage.get()),
+            lineage: self.lineage.get(),
             followers: followers.iter().map(|it| (it.id.0, it.into())).collect(),
         })
     }
@@ -200,6 +206,9 @@ impl Admin {
             let reason = match &peer.link {
                 LinkState::Connected(_) => continue,
                 LinkState::Connecting => "connecting".to_owned(),
+                LinkState::Down(
+                    Fault::Refused(Objection::Founding) | Fault::TurnedAway(Objection::Founding),
+                ) if network.waits_for_init => "it answers, but no cluster has begun".to_owned(),
                 LinkState::Down(fault) => fault.to_string(),
             };
             reasons.insert(id.0, reason);

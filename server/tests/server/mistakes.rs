@@ -13,7 +13,7 @@ use crate::damage::{filled, has_all_keys, paths_of, recover, refusal};
 const ALL: [u64; 3] = [1, 2, 3];
 
 /// Waits until the node logs a line with this symptom.
-fn logged(cluster: &Cluster, id: u64, symptom: &str) -> String {
+pub(crate) fn logged(cluster: &Cluster, id: u64, symptom: &str) -> String {
     eventually(&format!("node {id} logs `{symptom}`"), || {
         cluster.log(id).lines().find(|line| line.contains(symptom)).map(str::to_owned)
     })
@@ -21,7 +21,7 @@ fn logged(cluster: &Cluster, id: u64, symptom: &str) -> String {
 
 /// The message has these remedies in this order, and advises no deletion.
 #[track_caller]
-fn assert_advises(message: &str, remedies: &[&str]) {
+pub(crate) fn assert_advises(message: &str, remedies: &[&str]) {
     let mut rest = message;
     for remedy in remedies {
         let Some((_, after)) = rest.split_once(remedy) else { panic!("{remedy}: {message}") };
@@ -113,6 +113,7 @@ fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
         cluster.kill(1);
         use_new_directory(&mut cluster, 1);
         cluster.start(1);
+        cluster.init(1);
         ALL.into_iter().for_each(|id| cluster.wait_until_ready(id));
         set(&cluster, 1, "founded");
         assert!(has_key(&cluster, 3, "founded"));
@@ -120,8 +121,8 @@ fn one_founder_with_a_wrong_list_or_name_gets_a_new_directory() {
 }
 
 #[test]
-fn after_a_start_without_the_volumes_each_node_gets_its_volume_back() {
-    const SYMPTOM: &str = "this id was used with another data directory";
+fn after_an_init_without_the_volumes_each_node_gets_its_volume_back() {
+    const SYMPTOM: &str = "the other node belongs to the founding";
 
     fn mount(cluster: &mut Cluster, id: u64) {
         let path = cluster.directory(id);
@@ -146,16 +147,7 @@ fn after_a_start_without_the_volumes_each_node_gets_its_volume_back() {
         String::from_utf8(printed).ok().filter(|it| it.contains(SYMPTOM))
     });
     for message in [status, logged(&cluster, 1, SYMPTOM), logged(&cluster, 2, SYMPTOM)] {
-        assert_advises(
-            &message,
-            &[
-                "keep all directories",
-                "the mount and the path at every node",
-                "back up any writes",
-                "new id",
-                "right data",
-            ],
-        );
+        assert_advises(&message, &["keep all directories", "the mounts", "back up its data"]);
     }
 
     let backup = cluster.folder.path().join("meanwhile.backup");
