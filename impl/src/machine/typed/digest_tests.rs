@@ -166,5 +166,6 @@ fn only_an_ignored_field_may_differ() -> Result<(), String> {
 fn the_digest_of_a_value_never_changes() {
     let value = Field { field: (vec![1, -2], "ab".to_owned(), BTreeMap::from([(1, 0.5)])) };
     let Digest { content, order, ordered_parts } = digest(&value);
-    assert_eq!([content, order, ordered_parts], [0, 0, 0]);
+    let expected = [1_026_413_781_466_259_862, 1_496_490_806_560_353_454, 0];
+    assert_eq!([content, order, ordered_parts], expected);
 }
