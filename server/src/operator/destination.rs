@@ -88,11 +88,6 @@ impl<'a> BackupDraft<'a> {
         // A file that appears after this look stays too.
         self.draft.may_replace = self.existing.replace || self.meets_a_file();
         let verdict = self.earlier_backup().and_then(|earlier| match earlier {
-            Some(earlier)
-                if has_differing_keys(&earlier)? || has_differing_keys(&self.draft.file)? =>
-            {
-                Err(KeptFile::OtherSide)
-            }
             Some(earlier) => may_replace(&earlier, &self.draft.file, lineages),
             None => Ok(()),
         });
@@ -147,6 +142,10 @@ pub(super) fn check(file: &mut File) -> io::Result<u64> {
 }
 
 fn may_replace(mut old: &File, new: &File, lineages: &[Lineage]) -> Result<(), KeptFile> {
+    if has_differing_keys(old)? || has_differing_keys(new)? {
+        return Err(KeptFile::OtherSide);
+    }
+
     let old_origin = origin_of(old)?;
     let new_origin = origin_of(new)?;
     if let (Some(old), Some(new)) = (&old_origin, &new_origin)

@@ -50,14 +50,14 @@ pub(crate) fn common_id(cluster: &Cluster, ids: &[u64]) -> Value {
     all[0].clone()
 }
 
-fn assert_waits(cluster: &Cluster, id: u64) {
+pub(crate) fn assert_waits(cluster: &Cluster, id: u64) {
     let status = cluster.status(id);
     assert_eq!((&status["waits_for_init"], &status["founding"]), (&json!(true), &Value::Null));
     assert_eq!(status["term"], 0);
 }
 
 /// Moves the node's data away, or back, as if somebody had unmounted or mounted its volume.
-fn exchange_volume(cluster: &mut Cluster, id: u64, [from, to]: [&str; 2]) {
+pub(crate) fn exchange_volume(cluster: &mut Cluster, id: u64, [from, to]: [&str; 2]) {
     let path = cluster.directory(id);
     cluster.kill(id);
     fs::rename(&path, path.with_extension(to)).unwrap();
@@ -66,8 +66,8 @@ fn exchange_volume(cluster: &mut Cluster, id: u64, [from, to]: [&str; 2]) {
     }
 }
 
-const UNMOUNT: [&str; 2] = ["bare", "volume"];
-const MOUNT: [&str; 2] = ["volume", "bare"];
+pub(crate) const UNMOUNT: [&str; 2] = ["bare", "volume"];
+pub(crate) const MOUNT: [&str; 2] = ["volume", "bare"];
 
 #[test]
 fn nodes_without_their_volumes_wait_and_give_no_held_lock_to_a_second_client() {
@@ -221,7 +221,10 @@ fn init_founds_nothing_beside_a_node_that_belongs_to_a_cluster() {
 #[test]
 fn a_node_that_joins_founds_nothing_and_takes_the_id_of_its_cluster() {
     let mut cluster = Cluster::found("joined", &[1]);
-    let two = cluster.join(2);
+    // A node that knows a member's address takes the id even before it is added.
+    let two = cluster.plan(2);
+    cluster.set_argument(2, "--members", &two);
+    cluster.start(2);
     let status = cluster.status(2);
     assert_eq!((&status["waits_for_init"], &status["founding"]), (&json!(false), &Value::Null));
 

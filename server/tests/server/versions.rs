@@ -212,9 +212,10 @@ fn an_old_program_is_refused(cluster: &mut Cluster, released: &Path) {
     cluster.use_program(5, released);
     cluster.start(5);
     let refused = cluster.quorate(1, &["members", "add", &five]).expect_err("node 5 is old");
-    assert!(refused.contains("node 5 runs an older version"), "{refused}");
+    assert!(refused.contains("node 5") && refused.contains("run one version"), "{refused}");
     cluster.stop(4);
     cluster.use_program(4, released);
     cluster.start(4);
-    assert!(!cluster.ends(4) && cluster.log(4).contains("upgrade this node"));
+    // Release 17 does not know the line with the founding id.
+    assert!(!cluster.ends(4) && cluster.log(4).contains("register is damaged"));
 }

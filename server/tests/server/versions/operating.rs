@@ -8,7 +8,7 @@ use crate::backup_files::{keeps, replaces, write};
 use crate::client::Client;
 use crate::cluster::{Cluster, QUORATE, text};
 use crate::hanging_disks::{node_2_must_stay, prepare_hang};
-use crate::init::common_id;
+use crate::init::{MOUNT, UNMOUNT, assert_waits, common_id, exchange_volume};
 
 #[test]
 fn a_nightly_backup_goes_on_through_an_upgrade_and_the_release_restores_it() {
@@ -34,6 +34,28 @@ fn a_nightly_backup_goes_on_through_an_upgrade_and_the_release_restores_it() {
     other.use_operator(&released);
     assert_eq!(other.operate(1, &["restore", text(&file), "--overwrite"])["keys"], 3);
     Client::new(other.port(1)).check(&[("GET a", "$1\r\n2"), ("HGET h x", "$1\r\ny")]);
+}
+
+#[test]
+fn upgraded_nodes_without_their_volumes_found_nothing_beside_a_released_node() {
+    let Some(released) = released() else { return };
+    let mut cluster = Cluster::found_with(&released, "bare", &[1, 2, 3]);
+    write(&cluster, 3, "SET a 1");
+
+    [1, 2].into_iter().for_each(|id| exchange_volume(&mut cluster, id, UNMOUNT));
+    for id in [1, 2] {
+        cluster.use_program(id, Path::new(QUORATE));
+        cluster.start(id);
+        assert_waits(&cluster, id);
+    }
+    let refused = cluster.quorate(1, &["init"]).expect_err("node 3 has data");
+    assert!(refused.contains("Node 3"), "{refused}");
+    [1, 2].into_iter().for_each(|id| assert_waits(&cluster, id));
+
+    [1, 2].into_iter().for_each(|id| exchange_volume(&mut cluster, id, MOUNT));
+    [1, 2].into_iter().for_each(|id| cluster.start(id));
+    cluster.wait_until_ready(1);
+    assert_eq!(Client::new(cluster.port(1)).insist("GET a"), "$1\r\n1\r\n");
 }
 
 #[test]
