@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime};
 
 use quorate_spec::NodeId;
@@ -18,11 +19,13 @@ use super::{Disconnection, Inbox, InboxSender, Packet, Traffic, Transport, Wire,
 use crate::peers::Register;
 use crate::peers::card::Card;
 use crate::peers::founding::{Belonging, FoundingEvent};
-use crate::runtime::lock::{PlainLock, lock};
+use crate::runtime::lock::{PlainFlag, PlainLock, lock};
 use crate::storage::record::Payload;
 
 /// The first byte of a letter with a card. `forward/letter.rs` has the other kinds.
 const CARD: u8 = 11;
+/// The answer of a node with a storage of the program's own. It keeps no founding id, so it is admitted.
+pub(super) const NO_CARD: [u8; 1] = [CARD];
 /// How often a founder asks the others.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long a node waits for a card, and how long a refusal lasts. Release 17 has no cards, so a node without a
@@ -41,6 +44,9 @@ struct CheckedTransport {
     inner: Arc<dyn Transport>,
     register: Register,
     peers: PlainLock<BTreeMap<NodeId, Contact>>,
+    /// Whether the transport was given a card, and whether it has taken one.
+    has_tried: PlainFlag,
+    has_sent: PlainFlag,
 }
 
 enum Contact {
@@ -65,8 +71,13 @@ struct Inboxes {
 /// Puts the check in front of a wire with letters. Its two tasks end when the node drops the inboxes.
 pub(crate) fn checked(wire: Wire, register: Register) -> Wire {
     let Wire { transport, packets, letters: Some(letters) } = wire else { return wire };
-    let check =
-        Arc::new(CheckedTransport { inner: transport, register, peers: PlainLock::default() });
+    let check = Arc::new(CheckedTransport {
+        inner: transport,
+        register,
+        peers: PlainLock::default(),
+        has_tried: PlainFlag::default(),
+        has_sent: PlainFlag::default(),
+    });
 
     let (packets_in, checked_packets) = inbox(ITEMS, BYTES);
     let (letters_in, checked_letters) = inbox(ITEMS, BYTES);
@@ -74,6 +85,10 @@ pub(crate) fn checked(wire: Wire, register: Register) -> Wire {
     tokio::spawn(Arc::clone(&check).pass_packets(packets, packets_in));
     tokio::spawn(Arc::clone(&check).pass_letters(letters, inboxes));
     Wire { transport: check, packets: checked_packets, letters: Some(checked_letters) }
+}
+
+pub(super) fn asks_for_card(letter: &[u8]) -> bool {
+    letter.starts_with(&[CARD, u8::from(true)])
 }
 
 impl CheckedTransport {
@@ -111,11 +126,28 @@ impl CheckedTransport {
     fn show_card(&self, to: NodeId, asks: bool) -> bool {
         let card = self.register.notes().card_for(to);
         let letter = postcard::to_vec(&(CARD, asks, card)).expect("all lengths are known");
-        self.inner.send_letter(to, letter.into())
+        let is_sent = self.inner.send_letter(to, letter.into());
+        self.has_sent.fetch_or(is_sent, Relaxed);
+        self.has_tried.store(true, Relaxed);
+        is_sent
+    }
+
+    fn remind(&self) {
+        self.register.warn_of_founding();
+        if self.has_tried.load(Relaxed) && !self.has_sent.load(Relaxed) {
+            warn!(
+                node = %self.register.notes().me,
+                "the transport has sent no letter yet, so this node reaches no peer. If it carries no \
+                 letters, set `Wire::letters` to `None`"
+            );
+        }
     }
 
     /// The error says why this node refuses the peer.
     async fn read_card(&self, from: NodeId, letter: &[u8], to: &Inboxes) -> Result<(), String> {
+        if letter == NO_CARD && !self.register.is_founding() {
+            self.admit_without_card(from, to).await;
+        }
         let Ok((CARD, asks, card)) = postcard::from_bytes::<(u8, bool, Card)>(letter) else {
             return Ok(());
         };
@@ -161,10 +193,14 @@ impl CheckedTransport {
         });
 
         for peer in silent {
-            // This changes no file.
-            let _ = self.note(vec![FoundingEvent::Shown(peer, Belonging::Member(None))]).await;
-            self.release(peer, to);
+            self.admit_without_card(peer, to).await;
         }
+    }
+
+    async fn admit_without_card(&self, peer: NodeId, to: &Inboxes) {
+        // This changes no file.
+        let _ = self.note(vec![FoundingEvent::Shown(peer, Belonging::Member(None))]).await;
+        self.release(peer, to);
     }
 
     async fn pass_packets(self: Arc<Self>, mut from: Inbox<Packet>, to: InboxSender<Packet>) {
@@ -190,7 +226,7 @@ impl CheckedTransport {
                     self.expire(&to).await;
                     self.register.missing_founders().into_iter().for_each(|it| _ = self.show_card(it, true));
                     if is_due(&mut next_reminder) {
-                        self.register.warn_of_founding();
+                        self.remind();
                     }
                     continue;
                 }

@@ -80,7 +80,7 @@ impl Pair {
 /// The state stands between the export's head and its hash.
 fn state_in(export: &Path) -> Result<Vec<u8>, Failure> {
     let bytes = std::fs::read(export)?;
-    Ok(bytes[32..bytes.len() - 32].to_vec())
+    Ok(bytes[40..bytes.len() - 32].to_vec())
 }
 
 /// Writes, and compacts the log. Returns the last write's entry.

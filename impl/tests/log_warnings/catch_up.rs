@@ -35,6 +35,10 @@ impl Transport for SlowLink {
         }
     }
 
+    fn send_letter(&self, to: NodeId, letter: Arc<[u8]>) -> bool {
+        self.network.send_letter(to, letter)
+    }
+
     fn knows(&self, _: NodeId) -> bool {
         true
     }

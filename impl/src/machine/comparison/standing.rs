@@ -1,7 +1,5 @@
 //! Decides what one node must log for the comparison, and shows its verdict to the node's other threads.
 
-#![expect(clippy::disallowed_types, reason = "an atomic mirrors the verdict, for reads")]
-
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;

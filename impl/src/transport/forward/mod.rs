@@ -37,6 +37,7 @@ use crate::runtime::members::Members;
 use crate::runtime::stopped::Stopped;
 use crate::runtime::task::panics;
 use crate::storage::record::Payload;
+use crate::transport::founding;
 use crate::transport::inbox::Inbox;
 use crate::transport::{Disconnection, Transport};
 
@@ -336,6 +337,9 @@ impl Forwarder {
 
             match Letter::from_bytes(&letter) {
                 Some(letter) => self.receive(from, letter, room),
+                None if founding::asks_for_card(&letter) => {
+                    self.shared.transport.send_letter(from, founding::NO_CARD.into());
+                }
                 // Nodes of other versions are refused in the handshake, so this is an error. One line
                 // is enough, because anyone could cause many.
                 None if has_warned => {}
