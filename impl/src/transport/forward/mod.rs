@@ -338,7 +338,7 @@ impl Forwarder {
             match Letter::from_bytes(&letter) {
                 Some(letter) => self.receive(from, letter, room),
                 None if founding::asks_for_card(&letter) => {
-                    self.shared.transport.send_letter(from, founding::NO_CARD.into());
+                    self.transport.send_letter(from, founding::NO_CARD.into());
                 }
                 // Nodes of other versions are refused in the handshake, so this is an error. One line
                 // is enough, because anyone could cause many.
