@@ -51,7 +51,7 @@ impl Descent {
     }
 
     /// Reads what [`Self::write`] has written. Also returns the rest of the snapshot.
-    pub(super) fn read(mut from: impl Read) -> io::Result<(Descent, impl Read)> {
+    pub(crate) fn read(mut from: impl Read) -> io::Result<(Descent, impl Read)> {
         let first = number(&mut from)?.to_le_bytes();
         if first != FORMAT {
             return Ok((Descent::default(), io::Cursor::new(first.to_vec()).chain(from)));

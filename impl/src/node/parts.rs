@@ -152,12 +152,9 @@ impl NodeParts {
         schedule: SnapshotSchedule,
         threads: &impl NodeHost,
     ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
+        let find = || LoggedDigest::find(&self.started.node, &*self.storage, machine.last.index);
         let parts = MachineParts {
-            logged_digest: LoggedDigest::find(
-                &self.started.node,
-                &*self.storage,
-                machine.last.index,
-            ),
+            logged_digest: machine.sessions.offers_digest().then(find).flatten(),
             machine: machine.sessions,
             last: machine.last,
             schedule,

@@ -17,6 +17,7 @@ use tracing::{error, warn};
 
 use super::Comparison;
 use super::standing::{SharedStanding, Standing, StandingEvent};
+use crate::machine::descent::Descent;
 use crate::machine::export::Exporter;
 use crate::machine::level::ClusterLevel;
 use crate::runtime::host::NodeHost;
@@ -118,6 +119,7 @@ async fn comparison_in(snapshot: StateBytes, host: &impl NodeHost) -> Option<Com
     let (answer, result) = oneshot::channel();
     let read = move || {
         let (_, rest) = ClusterLevel::read(snapshot.reader())?;
+        let (_, rest) = Descent::read(rest)?;
         Comparison::read(rest).map(|(comparison, _)| comparison)
     };
     host.spawn(move || drop(answer.send(read().unwrap_or_default()))).ok()?;
