@@ -118,10 +118,10 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_in_place_reaches_only_the_thread_that_takes_the_digest() {
+    fn a_panic_in_place_fails_the_digest_and_ends_no_thread() {
         let shared = Arc::new(SharedValue::<Costly<100, 0>>::default());
         Arc::clone(&shared).digest()().expect("the value has a readable form");
         shared.value.blocking_read(|value| value.state.panics.store(true, SeqCst));
-        assert!(std::thread::spawn(shared.digest()).join().is_err());
+        assert!(shared.digest()().is_err());
     }
 }

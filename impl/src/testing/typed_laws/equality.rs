@@ -327,6 +327,7 @@ fn verdicts(values: [&Latest<Value>; 2]) -> Result<[bool; 2], String> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn prop_equal_values_are_never_told_apart() -> Result<(), String> {
     // One node has run for long, and the other has just started.
     let veteran = KnownOrders::default();
@@ -345,6 +346,7 @@ fn prop_equal_values_are_never_told_apart() -> Result<(), String> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn prop_each_planted_difference_is_found() -> Result<(), String> {
     let veteran = KnownOrders::default();
     let mut orders = 0;
