@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 use std::fs::File;
-use std::io::{self, Seek};
+use std::io::{self, Seek, SeekFrom};
 use std::path::Path;
 
 use clap::Args;
@@ -176,8 +176,7 @@ fn may_replace(old: &File, new: &File, lineages: &[Lineage]) -> Result<(), KeptF
 }
 
 fn has_differing_keys(mut backup: &File) -> io::Result<bool> {
-    backup.rewind()?;
-    backup::number(&mut backup)?;
+    backup.seek(SeekFrom::Start(backup::FORMAT.len() as u64))?;
     Ok(backup::read_text(&mut backup)?.ends_with(backup::DIFFERING))
 }
 
