@@ -7,7 +7,6 @@ mod copies;
 mod detached;
 mod direct_write;
 pub(crate) mod export;
-mod founders;
 pub(crate) mod handle;
 mod leading;
 mod long_commands;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::NodeId;
-use tokio::sync::{Mutex, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 use crate::client::abandoned::{self, AbandonedCommands};
 use crate::client::comparing::{self, ComparisonWatch};
@@ -24,7 +24,9 @@ use crate::machine::pending::Proposer;
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::pieces::UnfinishedCommands;
 use crate::machine::typed::TypedParts;
+use crate::peers::Register;
 use crate::peers::settings::promise_of;
+use crate::runtime::lock::TaskTurn;
 use crate::storage::record::Payload;
 use crate::telemetry::vitals::VitalsWatch;
 use crate::transport::forward::{Forwarder, OwnNode};
@@ -48,6 +50,7 @@ pub(super) struct MachineEnds {
     comparison: ComparisonWatch,
     typed: Option<TypedParts>,
     sessions: SessionPool,
+    register: Option<Register>,
 }
 
 impl MachineEnds {
@@ -61,6 +64,7 @@ impl MachineEnds {
                 offers_digest: machine.offers_digest(),
             },
             typed: machine.typed_parts(),
+            register: machine.register.clone(),
             sessions: SessionPool::new(machine.limits(), Arc::clone(&machine.long_answers)),
         }
     }
@@ -81,7 +85,8 @@ impl ClientEnds {
         let forwarder =
             letters.map(|letters| self.start_forwarder(driver, applier, transport, letters));
 
-        let MachineEnds { known, level, unfinished, comparison, typed, sessions } = self.shown;
+        let MachineEnds { known, level, unfinished, comparison, typed, sessions, register } =
+            self.shown;
         let vitals = VitalsWatch {
             owner: driver.observer.vitals(),
             applied: applier.applied.clone(),
@@ -105,8 +110,8 @@ impl ClientEnds {
             preferred: self.preferred,
             members: Arc::clone(driver.members.shown()),
             book: transport.address_book(),
-            founders: driver.lost_state.founders.clone(),
-            changing: Mutex::default(),
+            register,
+            changing: TaskTurn::default(),
             vitals,
             metrics: Arc::clone(&driver.observer.metrics),
             inbox: driver.inputs.packets.level(),

@@ -2,8 +2,7 @@
 //! works while the part hangs.
 
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_spec::Instant;
@@ -11,7 +10,7 @@ use quorate_sync::MachineProgress;
 use thiserror::Error;
 
 use crate::runtime::clock::Clock;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// Why a node does not work properly, even with a healthy cluster around it. A stuck part may recover by itself. See
 /// [`Builder::stuck_after`](crate::Builder::stuck_after).
@@ -47,9 +46,7 @@ pub(crate) struct Stalls {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) patience: Duration,
     pub(crate) progress: MachineProgress,
-    /// The entries that the state machine is applying in one call.
-    pub(crate) entries_in_call: AtomicUsize,
-    waits: Mutex<Waits>,
+    waits: PlainLock<Waits>,
 }
 
 /// `VitalsWatch` is promised to be unwind-safe. It only reads the clock.
@@ -70,8 +67,7 @@ impl Stalls {
             clock,
             patience,
             progress: MachineProgress::default(),
-            entries_in_call: AtomicUsize::new(0),
-            waits: Mutex::default(),
+            waits: PlainLock::default(),
         }
     }
 
@@ -106,11 +102,11 @@ impl Stalls {
     /// For how long the state machine is stuck, if it is.
     pub(crate) fn of_machine(&self, now: Instant) -> Option<Duration> {
         let (since, progress) = lock(&self.waits).machine?;
-        let further = self.entries_in_call.load(Ordering::Acquire).saturating_sub(1);
+        let further = self.progress.stalled_call(progress)?.saturating_sub(1);
         let grace = (self.patience / PART_PER_ENTRY).saturating_mul(further as u32);
 
         let waited = self.overdue(since, now)?;
-        let is_stuck = waited - self.patience >= grace && progress == self.progress.get();
+        let is_stuck = waited - self.patience >= grace;
         if is_stuck { Some(waited) } else { None }
     }
 

@@ -4,8 +4,6 @@
 //! A digest only raises a suspicion, so it counts each order unless an echo has come back changed. [`are_equal`] can
 //! stop a node, so it counts an order only if the echo has come back whole.
 
-use std::sync::Mutex;
-
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -21,14 +19,14 @@ use super::stack::can_decode_here;
 use super::survey::TypeSurvey;
 use crate::machine::comparison::{Digest, Summary};
 use crate::runtime::host::off_runtime;
-use crate::runtime::lock::lock;
+use crate::runtime::lock::{PlainLock, lock};
 
 /// Whether the order counts, for each place that was met so far.
 type Orders = Vec<(Place, bool)>;
 
 /// Remembers the echoes for the digests of one type, so that each list's place needs only one.
 #[derive(Default)]
-pub(crate) struct KnownOrders(Mutex<Orders>);
+pub(crate) struct KnownOrders(PlainLock<Orders>);
 
 impl KnownOrders {
     /// The digest's `content` ignores every order, so even a hash set inside a text leaves it the same.
