@@ -4,7 +4,7 @@
 //! was restored from the file. Any other file may be the only copy of its data.
 
 use std::fs::File;
-use std::io::{self, Seek, SeekFrom};
+use std::io::{self, Seek};
 use std::path::Path;
 
 use clap::Args;
