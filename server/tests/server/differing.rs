@@ -245,6 +245,7 @@ fn nodes_whose_replay_gives_other_keys_serve_once_an_operator_accepts_them() {
     let accepted =
         eventually("the operator accepts", || cluster.quorate(2, &["accept-replay"]).ok());
     assert_eq!(accepted["accepted"], serde_json::json!([1, 2, 3]));
+    cluster.wait_until_ready(3);
     assert_eq!(Client::new(cluster.port(3)).insist("GET payer"), "$5\r\ncarol\r\n");
 }
 

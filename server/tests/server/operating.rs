@@ -82,7 +82,10 @@ fn every_command_for_operators_does_what_its_page_says() {
     // Deeper lines go on with a description.
     for command in commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
         let is_it = |example: &Example| example.command.split_whitespace().any(|it| it == command);
-        let is_known = ["", "help"].contains(&command) || examples.iter().any(is_it);
+        // A healthy cluster refuses the commands of this page, so `differing.rs` runs them.
+        let is_repair =
+            read("operate/differing-replicas.md").contains(&format!("Run `quorate {command}`"));
+        let is_known = ["", "help"].contains(&command) || is_repair || examples.iter().any(is_it);
         assert!(is_known, "no page has `{command}`");
     }
 }
