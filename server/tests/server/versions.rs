@@ -213,9 +213,11 @@ fn an_old_program_is_refused(cluster: &mut Cluster, released: &Path) {
     cluster.start(5);
     let refused = cluster.quorate(1, &["members", "add", &five]).expect_err("node 5 is old");
     assert!(refused.contains("node 5") && refused.contains("run one version"), "{refused}");
+
+    // Without the new level in its snapshot, the old program would run, and the others would refuse it as node 5.
+    cluster.operate(4, &["snapshot"]);
     cluster.stop(4);
     cluster.use_program(4, released);
     cluster.start(4);
-    // Release 17 does not know the line with the founding id.
-    assert!(!cluster.ends(4) && cluster.log(4).contains("register is damaged"));
+    assert!(!cluster.ends(4) && cluster.log(4).contains("upgrade this node"));
 }
