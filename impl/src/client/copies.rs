@@ -20,6 +20,9 @@ use crate::runtime::host::off_runtime;
 
 /// The bytes of a copy in one answer. Forwarded commands use the same connection, and wait behind them.
 const PIECE: usize = 128 << 10;
+/// A member's copy may have this many bytes, or so many times the bytes of this node's copy.
+const LONGEST_COPY: u64 = 1 << 30;
+const MOST_GROWTH: u64 = 4;
 /// How long one piece may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -76,6 +79,12 @@ impl SharedParts {
             let answer = self.forwarder.as_ref()?.send_errand(other, request.to_bytes());
             let answer = timeout(PATIENCE, answer).await.ok()?.ok()?;
             let (head, piece) = postcard::take_from_bytes::<CopyHead>(&answer).ok()?;
+
+            // The examination ends with the round.
+            let own = self.own_copy(mark)?.bytes.len() as u64;
+            if head.length > LONGEST_COPY.max(MOST_GROWTH * own) {
+                return None;
+            }
 
             let missing = usize::try_from(head.length).ok()?.checked_sub(bytes.len())?;
             if *first.get_or_insert(head) != head || piece.is_empty() || piece.len() > missing {

@@ -18,7 +18,7 @@ impl<H: NodeHost> Driver<H> {
         else {
             return Some(packet);
         };
-        if self.delivery.lacks_state || self.clients.published.last_applied() == Index::ZERO {
+        if self.delivery.lacks_state || self.node.log().last().index == Index::ZERO {
             return Some(packet);
         }
 
@@ -31,10 +31,11 @@ impl<H: NodeHost> Driver<H> {
             return None;
         }
 
+        let applied = self.clients.published.last_applied();
         let host = self.host.clone();
         let control = self.upkeep.control.clone();
         let task = async move {
-            let may_pass = odd_copy.make_way_for(snapshot, &host).await;
+            let may_pass = odd_copy.make_way_for(snapshot, applied, &host).await;
             tell(&control, UpkeepEvent::HeldSnapshot(may_pass.then(|| Box::new(packet)))).await;
         };
         tokio::spawn(task.in_current_span());

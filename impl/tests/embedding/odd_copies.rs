@@ -168,6 +168,35 @@ async fn a_node_that_has_lost_its_verdict_finds_it_in_the_leaders_snapshot() -> 
 }
 
 #[tokio::test]
+async fn a_node_whose_log_alone_has_the_odd_state_keeps_it_until_an_operator_gives_it_up() -> Outcome
+{
+    let warnings = warnings();
+    let folder = tempfile::tempdir()?;
+    let (pair, learner) = Pair::join(folder.path(), 1).await?;
+    learner.shutdown().await;
+
+    // As if each kill came before the snapshot with the verdict.
+    let without_snapshots = Limits { entries_per_snapshot: u64::MAX, ..Limits::default() };
+    let learner = pair.open_with(builder(2).limits(without_snapshots)).await?;
+    let written = pair.leader.handle().propose([10]).await?.entry.index;
+    eventually("the node is found", || learner.handle().state_differs().then_some(())).await;
+    learner.shutdown().await;
+
+    let last = outrun(pair.leader.handle()).await?;
+    let learner = pair.open_learner().await?;
+    let words = ["would replace the log", pair.learner.to_str().ok_or("it is text")?];
+    eventually("the node refuses", || warnings.has_line_with(&words).then_some(())).await;
+    assert!(learner.handle().status().await?.base.index < written);
+    assert!(pair.saved_states()?.is_empty());
+
+    for since in written.0..last.0 {
+        std::fs::write(pair.learner.join(format!("differing-{since}.export")), "")?;
+    }
+    serves_from(learner.handle(), last).await;
+    Ok(())
+}
+
+#[tokio::test]
 async fn no_export_of_one_side_replaces_the_other_sides() -> Outcome {
     let folder = tempfile::tempdir()?;
     let (pair, learner) = Pair::start(folder.path(), 1).await?;

@@ -3,6 +3,8 @@
 use std::io::{self, BufWriter, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 use std::time::Duration;
 
 use quorate_spec::{EntryId, Instant};
@@ -22,6 +24,9 @@ use crate::runtime::host::NodeHost;
 /// Hashes a captured state, and encodes it if the round has copies. The argument says whether that is still wanted.
 type DigestWork =
     Box<dyn FnOnce(&dyn Fn() -> bool) -> Result<(Summary, Option<ValueCopy>), String> + Send>;
+
+/// How often the check of a replay shows that the node is not stuck.
+const PULSE: Duration = Duration::from_millis(500);
 
 impl<M: StateMachine> Sessions<M> {
     pub(crate) fn offers_digest(&self) -> bool {
@@ -72,7 +77,17 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     /// a state that fails this check.
     pub(in crate::machine) fn check_replay(&mut self, mark: EntryId) -> Result<(), String> {
         if let Some(hash) = self.capture(mark)? {
-            hash();
+            let progress = &self.stalls.progress;
+            thread::scope(|scope| {
+                // A large state takes long, and a restart would only begin this check again.
+                let (_hashing, ended) = mpsc::channel::<()>();
+                let _ = thread::Builder::new().spawn_scoped(scope, move || {
+                    while ended.recv_timeout(PULSE) == Err(RecvTimeoutError::Timeout) {
+                        progress.advance();
+                    }
+                });
+                hash();
+            });
         }
 
         let logged = self.logged_digest.take().filter(|_| !self.machine.has_lost_fields());

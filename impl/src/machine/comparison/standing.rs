@@ -153,7 +153,10 @@ impl Standing {
             ComparisonEntry::Request => self.is_due = true,
             ComparisonEntry::Accept => {
                 self.is_due = true;
-                self.replay = ReplayCheck::Passed;
+                // A replay also passes the acceptances before the mark that it checks.
+                if self.replay != ReplayCheck::Pending {
+                    self.replay = ReplayCheck::Passed;
+                }
             }
             _ => {}
         }

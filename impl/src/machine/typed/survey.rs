@@ -24,7 +24,7 @@ impl TypeSurvey {
     /// Covers as much of the value as can be serialized on this thread.
     pub(super) fn of(value: &impl Serialize, progress: &DecodeProgress<'_>) -> TypeSurvey {
         let found = TypeSurvey::default();
-        let mut sink = Surveyor { found, recent: [""; RECENT], progress };
+        let mut sink = Surveyor { found, recent: [""; RECENT], progress, depth: 0, in_arc: None };
         // A type need not have a readable form.
         let _ = catch_unwind(AssertUnwindSafe(|| emit(value, &mut sink, levels_of_this_thread())));
         sink.found
@@ -52,6 +52,10 @@ struct Surveyor<'a, 'b> {
     /// A large value repeats few texts. Their addresses are cheaper to compare than their letters.
     recent: [&'static str; RECENT],
     progress: &'a DecodeProgress<'b>,
+    /// The number of open collections.
+    depth: usize,
+    /// The depth of the outermost `Arc` whose content is being written.
+    in_arc: Option<usize>,
 }
 
 impl Surveyor<'_, '_> {
@@ -59,25 +63,34 @@ impl Surveyor<'_, '_> {
         let before = std::mem::replace(&mut self.recent[text.as_ptr().addr() % RECENT], text);
         !std::ptr::eq(before, text)
     }
+
+    fn end_value(&mut self) {
+        self.in_arc.take_if(|depth| *depth == self.depth);
+    }
 }
 
 impl TokenSink for Surveyor<'_, '_> {
     fn scalar(&mut self, head: &[u8], body: &[u8]) {
         self.progress.step();
         self.found.form.scalar(head, body);
+        self.end_value();
     }
 
     fn string(&mut self, _: Place, head: &[u8], body: &[u8]) {
         self.progress.step();
         self.found.form.string(head, body);
+        self.end_value();
     }
 
     fn open(&mut self, collection: Collection) {
         self.found.form.open(collection);
+        self.depth += 1;
     }
 
     fn close(&mut self) {
         self.found.form.close();
+        self.depth -= 1;
+        self.end_value();
     }
 
     fn name(&mut self, name: &'static str) {
@@ -89,8 +102,12 @@ impl TokenSink for Surveyor<'_, '_> {
 
     fn value(&mut self, type_name: &'static str) {
         self.found.form.value(type_name);
-        if self.is_new(type_name) && has_shared_cell(type_name) {
+        let is_shared = self.in_arc.is_some() && is_cell(type_name);
+        if is_shared || (self.is_new(type_name) && has_shared_cell(type_name)) {
             self.found.shared_cell.get_or_insert(type_name);
+        }
+        if type_name.trim_start_matches('&').starts_with("alloc::sync::Arc<") {
+            self.in_arc.get_or_insert(self.depth);
         }
     }
 }
@@ -101,11 +118,12 @@ fn has_shared_cell(type_name: &str) -> bool {
     let is_standard = ["alloc::", "core::", "std::"]
         .iter()
         .any(|root| type_name.trim_start_matches('&').starts_with(root));
-    let is_cell = |content: &str| {
-        let path = content.split(['<', '>', ',']).next().unwrap_or_default();
-        path.ends_with("::Mutex") || path.ends_with("::RwLock") || path.contains("::atomic::Atomic")
-    };
     is_standard && type_name.split("sync::Arc<").skip(1).any(is_cell)
+}
+
+fn is_cell(type_name: &str) -> bool {
+    let path = type_name.split(['<', '>', ',']).next().unwrap_or_default();
+    path.ends_with("::Mutex") || path.ends_with("::RwLock") || path.contains("::atomic::Atomic")
 }
 
 #[cfg(test)]
@@ -116,6 +134,31 @@ mod tests {
     use std::sync::{Arc, Mutex, RwLock};
 
     use super::*;
+
+    #[derive(Default, Serialize)]
+    struct Page {
+        title: String,
+        visits: Mutex<u64>,
+    }
+
+    /// Stands for serde's feature `rc`.
+    fn has_cell_behind(arc: &'static str) -> bool {
+        let progress = DecodeProgress::default();
+        let found = TypeSurvey::default();
+        let mut sink =
+            Surveyor { found, recent: [""; RECENT], progress: &progress, depth: 0, in_arc: None };
+        sink.value("alloc::sync::Arc<str>");
+        emit(&"a shared text", &mut sink, 8).expect("it is shallow");
+        sink.value(arc);
+        emit(&Page::default(), &mut sink, 8).expect("it is shallow");
+        sink.found.check_unshared().is_err()
+    }
+
+    #[test]
+    fn a_cell_in_a_struct_is_shared_only_behind_an_arc() {
+        assert!(has_cell_behind(type_name::<Arc<Page>>()));
+        assert!(!has_cell_behind(type_name::<Box<Page>>()));
+    }
 
     #[test]
     fn only_a_cell_inside_an_arc_is_shared() {

@@ -170,7 +170,7 @@ fn operated_clusters_heal() {
 fn members_catch_up_under_steady_writes_although_snapshots_are_slow() {
     let slowly = |seed| run(Plan { transfer_time: E * 10, ..operated(seed) });
     let least = [("snapshots installed", 10), ("changes of the members", 2)];
-    at_rest::holds(slowly, 8, &least);
+    at_rest::holds(slowly, 12, &least);
     at_rest::fails_without(Safeguard::KeepsLogForCatchUps, slowly, "never catches up");
 }
 

@@ -25,12 +25,12 @@ use crate::runtime::safeguards::Safeguard;
 use crate::storage::state::StateBytes;
 
 impl Standing {
-    /// The mark since which this node's state differs, unless that state is exported. A node that was killed or cut
+    /// The mark since which this node's state differs. A node that was killed or cut
     /// off may not know its verdict, but the comparison in the leader's snapshot has it.
-    fn unsaved_since(&self, offered: &Comparison) -> Option<Index> {
+    fn verdict(&self, offered: &Comparison) -> Option<Index> {
         let id = self.id.filter(|_| Safeguard::SavesBeforeInstall.is_on())?;
         let told = offered.differing.get(&id).filter(|_| Safeguard::ReadsOfferedVerdict.is_on());
-        self.differs_since.or(told.copied()).filter(|since| self.exported != Some(*since))
+        self.differs_since.or(told.copied())
     }
 }
 
@@ -49,7 +49,9 @@ impl OddCopy {
 
     /// For a node without a directory: whether its program has yet to export a state that differs.
     pub(crate) fn awaits_program(&self) -> bool {
-        let awaits = self.standing.look(|it| it.unsaved_since(&Comparison::default())).is_some();
+        let awaits = self.standing.look(|it| {
+            it.verdict(&Comparison::default()).is_some_and(|since| it.exported != Some(since))
+        });
         if awaits {
             error!(
                 "this node refuses the leader's snapshot, which would replace a state that differs. \
@@ -60,9 +62,14 @@ impl OddCopy {
     }
 
     /// Saves the state in the node's directory if it differs. Returns whether this snapshot may then replace it.
-    pub(crate) async fn make_way_for(&self, snapshot: StateBytes, host: &impl NodeHost) -> bool {
+    pub(crate) async fn make_way_for(
+        &self,
+        snapshot: StateBytes,
+        applied: Index,
+        host: &impl NodeHost,
+    ) -> bool {
         let Some(offered) = comparison_in(snapshot, host).await else { return false };
-        let since = self.standing.look(|it| it.unsaved_since(&offered));
+        let since = self.standing.look(|it| it.verdict(&offered));
         let Some((since, directory)) = since.zip(self.standing.directory.as_ref()) else {
             return true;
         };
@@ -71,6 +78,17 @@ impl OddCopy {
         let file = directory.join(format!("differing-{since}.export"));
         if on_file(&file, |file| Ok(file.is_file())).await.unwrap_or(false) {
             return true;
+        }
+
+        // A node that is so far behind learns of no commit after a restart, so only its log has that state.
+        if applied < since {
+            error!(
+                file = %file.display(),
+                "this node refuses the leader's snapshot, which would replace the log of a state that \
+                 differs. Stop the node, and save that state with `quorate recover` or `Salvage`. Then \
+                 create this file empty"
+            );
+            return false;
         }
 
         let Some(saved) = self.export_apart(file.clone(), since).await else { return false };

@@ -1,4 +1,4 @@
-//! The Stateright model of one node that differs and falls behind. It runs `Standing::unsaved_since`.
+//! The Stateright model of one node that differs and falls behind. It runs `Standing::verdict`.
 //!
 //! The node may miss its verdict, or apply the verdict and lose it in a kill. Its export may fail, and a kill may come
 //! at any step. A kill also loses the snapshot that the node holds back.
@@ -78,7 +78,7 @@ impl LaggingNode {
             (Action::TakeSnapshot, _) => self.stored = self.standing.comparison.clone(),
             (Action::Offer, Stage::Behind) => self.stage = Stage::Holding,
             (Action::Advance, Stage::Holding) => {
-                let since = self.standing.unsaved_since(&self.logged).filter(|_| !self.has_file);
+                let since = self.standing.verdict(&self.logged).filter(|_| !self.has_file);
                 self.stage = since.map_or(Stage::Released, Stage::Exporting);
             }
             (Action::Advance, Stage::Exporting(since)) => {
