@@ -300,7 +300,9 @@ impl Generator {
         match self.below(12) {
             0 => Value::Unit,
             1 if self.plants() => Value::Float(f64::INFINITY),
-            1 => Value::Float(if self.local.next() % 2 == 0 { f64::NAN } else { -f64::NAN }),
+            1 => {
+                Value::Float(if self.local.next().is_multiple_of(2) { f64::NAN } else { -f64::NAN })
+            }
             2 | 3 => Value::Text(self.reorder(vec!["a", "é", "c"]).concat()),
             4 | 5 => Value::Bytes(self.reorder(vec![1, 2, 3])),
             6 | 7 => Value::Time(LocalTime(self.number())),
