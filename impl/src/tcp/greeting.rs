@@ -116,8 +116,8 @@ pub enum Objection {
     OtherFounders,
     /// The new cluster has not begun yet.
     #[error(
-        "the new cluster has not begun, because some founders have not confirmed each other. The nodes \
-         keep trying. If this lasts, start the founders that the log names as missing"
+        "the new cluster has not begun. The nodes keep trying. If this lasts, start the founders that the \
+         log names as missing. Founders that wait for `init` also need that call"
     )]
     Founding,
     /// The nodes belong to different foundings. Both sides report this as [`Fault::OtherFounding`], with the two ids.

@@ -80,7 +80,8 @@ impl Pair {
 /// The state stands between the export's head and its hash.
 fn state_in(export: &Path) -> Result<Vec<u8>, Failure> {
     let bytes = std::fs::read(export)?;
-    Ok(bytes[40..bytes.len() - 32].to_vec())
+    let head = if bytes.starts_with(b"QEXPORT1") { 32 } else { 40 };
+    Ok(bytes[head..bytes.len() - 32].to_vec())
 }
 
 /// Writes, and compacts the log. Returns the last write's entry.
@@ -146,33 +147,19 @@ async fn a_node_keeps_its_copy_through_failed_exports_and_a_restart() -> Outcome
 }
 
 #[tokio::test]
-async fn a_node_that_has_lost_its_verdict_finds_it_in_the_leaders_snapshot() -> Outcome {
-    let folder = tempfile::tempdir()?;
-    let (pair, learner) = Pair::join(folder.path(), 1).await?;
-    let written = pair.leader.handle().propose([10]).await?.entry.index;
-    catches_up_to(learner.handle(), written).await;
-    soon("a snapshot is taken", learner.handle().snapshot()).await?;
-    learner.shutdown().await;
-
-    // As if each kill came before the snapshot with the verdict.
-    let without_snapshots = Limits { entries_per_snapshot: u64::MAX, ..Limits::default() };
-    let learner = pair.open_with(builder(2).limits(without_snapshots)).await?;
-    eventually("the node is found", || learner.handle().state_differs().then_some(())).await;
-    learner.shutdown().await;
-
-    let last = outrun(pair.leader.handle()).await?;
-    let learner = pair.open_learner().await?;
-    serves_from(learner.handle(), last).await;
-    assert_eq!(pair.saved_states()?, [[11]]);
-    Ok(())
+async fn a_node_that_has_lost_its_verdict_keeps_its_log_until_an_operator_gives_it_up() -> Outcome {
+    tokio::try_join!(keeps_its_log(false), keeps_its_log(true)).map(drop)
 }
 
-#[tokio::test]
-async fn a_node_whose_log_alone_has_the_odd_state_keeps_it_until_an_operator_gives_it_up() -> Outcome
-{
+async fn keeps_its_log(has_earlier_snapshot: bool) -> Outcome {
     let warnings = warnings();
     let folder = tempfile::tempdir()?;
     let (pair, learner) = Pair::join(folder.path(), 1).await?;
+    if has_earlier_snapshot {
+        let written = pair.leader.handle().propose([]).await?.entry.index;
+        catches_up_to(learner.handle(), written).await;
+        soon("a snapshot is taken", learner.handle().snapshot()).await?;
+    }
     learner.shutdown().await;
 
     // As if each kill came before the snapshot with the verdict.
