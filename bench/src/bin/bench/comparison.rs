@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use crate::{Failure, leased};
 
 /// The keys of a value, and how many turns each kind of cluster takes with it.
-const SIZES: [(u64, usize); 2] = [(1_000, 4), (1_000_000, 4)];
+const SIZES: [(u64, usize); 2] = [(1_000, 24), (1_000_000, 4)];
 const TASKS: usize = 64;
 /// A turn measures at least so many snapshots.
 const SNAPSHOTS: u64 = 2;
