@@ -156,8 +156,7 @@ async fn keeps_its_log(has_earlier_snapshot: bool) -> Outcome {
     let folder = tempfile::tempdir()?;
     let (pair, learner) = Pair::join(folder.path(), 1).await?;
     if has_earlier_snapshot {
-        let written = pair.leader.handle().propose([]).await?.entry.index;
-        catches_up_to(learner.handle(), written).await;
+        catches_up_to(learner.handle(), Index(1)).await;
         soon("a snapshot is taken", learner.handle().snapshot()).await?;
     }
     learner.shutdown().await;
