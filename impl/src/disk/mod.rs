@@ -181,7 +181,7 @@ impl DiskStorage {
 
         let held = OpenDirectory { _register: OnDisk(register.clone()), _directory: directory };
         let (log, (log_writer, state_writer)) = opened.start(Arc::new(held));
-        report_opened(&log.recovered, is_new);
+        report_opened(&log.recovered);
         register.follow_log(&log.recovered.log);
 
         spawn("quorate-log", move || log_writer.run())
@@ -231,10 +231,10 @@ fn open_folder(path: &Path) -> Result<Folder, OpenError> {
     Folder::open(path).map_err(OpenError::io("create", path))
 }
 
-fn report_opened(Durable { hard_state, log }: &Durable, is_new: bool) {
+fn report_opened(Durable { hard_state, log }: &Durable) {
     let first = log.base().index.next().0;
     let last = log.last().index.0;
-    info!(term = hard_state.current_term.0, first, last, is_new, "opened the log");
+    info!(term = hard_state.current_term.0, first, last, "opened the log");
 }
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {

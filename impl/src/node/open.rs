@@ -146,6 +146,13 @@ pub enum NodeError {
         .0.display()
     )]
     AlreadyThere(PathBuf),
+    /// The node should join a cluster, but its directory was created with [`Begin::Wait`], and still waits.
+    #[error(
+        "{} was created to found a cluster, which has not begun, so the node cannot join another one on \
+         it. Give the node a new directory. Or start it as a founder again",
+        .0.display()
+    )]
+    WaitsToFound(PathBuf),
     /// The node should continue, but its first start was interrupted.
     #[error(
         "the first start of the node in {} was interrupted, so there is nothing to resume: start \
@@ -312,6 +319,10 @@ impl Builder {
         listening: Option<Listening>,
         storage: &DiskStorage,
     ) -> Result<(Arc<TcpTransport>, Wire), NodeError> {
+        if site.begin == Begin::Join && storage.register().waits_for_init() {
+            return Err(NodeError::WaitsToFound(site.directory));
+        }
+
         let founders = site.begin.founders();
         if let Some(founders) = founders {
             warn_of_other_founders(self.id, founders, storage);

@@ -40,6 +40,19 @@ pub enum Fault {
         /// The founding of the other node.
         other: Option<FoundingId>,
     },
+    /// One node belongs to a cluster, and the other one is a founder of a cluster that has not begun.
+    #[error(
+        "{} belongs to the founding {founding}, and {} waits for a new cluster. Check \
+         the path and the mount of the waiting node. If it is new, let it join on a new directory",
+        if *.is_own { "this node" } else { "the other node" },
+        if *.is_own { "the other node" } else { "this node" }
+    )]
+    OnlyOneFounded {
+        /// The cluster that has begun.
+        founding: FoundingId,
+        /// Whether this node belongs to that cluster.
+        is_own: bool,
+    },
     /// This node could not save the other node's directory, so it refused the connection.
     #[error("refused the connection, because the other node's identity could not be saved: {0}")]
     NotNoted(String),
@@ -158,6 +171,7 @@ impl Fault {
             Fault::Refused(objection) | Fault::TurnedAway(objection) => !objection.is_not_yet(),
             Fault::NotNoted(_)
             | Fault::OtherFounding { .. }
+            | Fault::OnlyOneFounded { .. }
             | Fault::Crowded
             | Fault::Screened(_)
             | Fault::Tls(_)

@@ -116,8 +116,9 @@ pub enum Objection {
     OtherFounders,
     /// The new cluster has not begun yet.
     #[error(
-        "the new cluster has not begun. The nodes keep trying. If this lasts, start the founders that the \
-         log names as missing. Founders that wait for `init` also need that call"
+        "the new cluster has not begun, because a founder has not reached all others, or because all wait \
+         for `init`. If a node should have data, check its mount. If this lasts, the log of each node \
+         names the founders that it misses"
     )]
     Founding,
     /// The nodes belong to different foundings. Both sides report this as [`Fault::OtherFounding`], with the two ids.

@@ -158,7 +158,13 @@ pub(crate) async fn meet(
 }
 
 fn other_founding(book: &AddressBook, other: Belonging) -> Fault {
-    Fault::OtherFounding { own: book.register().belonging().id(), other: other.id() }
+    match (book.register().belonging(), other) {
+        (Belonging::Member(own), Belonging::Member(other)) => Fault::OtherFounding { own, other },
+        (Belonging::Member(Some(founding)), _) => Fault::OnlyOneFounded { founding, is_own: true },
+        (_, Belonging::Member(Some(founding))) => Fault::OnlyOneFounded { founding, is_own: false },
+        // Two founders have met a third one on different directories.
+        _ => Fault::TurnedAway(Objection::OtherDirectory),
+    }
 }
 
 /// Takes in a verified peer's introduction. After an error, the connection must end.

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use quorate::tcp::{Fault, InitError, LinkState, Objection, TroubleKind};
-use quorate::{Begin, FoundingId};
+use quorate::{Begin, FoundingId, NodeError, Site};
 use quorate_spec::NodeId;
 
-use crate::rig::{eventually, propose, soon};
+use crate::rig::{Journal, eventually, open, propose, site, soon};
 use crate::wiped::{Nodes, founding};
 
 const ALL: [u64; 3] = [1, 2, 3];
@@ -164,7 +164,9 @@ async fn waiting_nodes_found_a_cluster_once_and_none_without_their_volumes() {
             let refused = nodes.node(2).network().init().await.expect_err("node 1 has a cluster");
             let text = refused.to_string();
             assert!(
-                text.contains(&format!("Node 1: the other node belongs to the founding {founded}")),
+                text.contains(&format!(
+                    "Node 1: the other node belongs to the founding {founded}, and this node waits"
+                )),
                 "{text}"
             );
         }
@@ -179,8 +181,12 @@ async fn a_single_founder_waits_too_and_a_node_that_joins_founds_nothing() {
     let mut nodes = Nodes::expecting(&[]);
     nodes.open(1, Begin::wait([NodeId(1)])).await;
     stay_without_a_cluster(&nodes, &[1]).await;
-    // What the program passes later does not count.
     nodes.stop(1).await;
+    let joining = Site { begin: Begin::Join, ..site(&nodes.directory(1)) };
+    let refused = open(1, joining, &Journal::default()).await.expect_err("it could still found");
+    assert!(matches!(refused, NodeError::WaitsToFound(_)), "{refused}");
+
+    // Only `init` ends the wait.
     nodes.open(1, Begin::found([NodeId(1)])).await;
     stay_without_a_cluster(&nodes, &[1]).await;
 

@@ -35,7 +35,7 @@ enum KeptFile {
     Unreadable(#[from] io::Error),
     #[error("is no backup that this release can read")]
     NoBackup,
-    #[error("is a backup of another cluster, with {}. A new cluster is another one, even under the old name", count(*.0))]
+    #[error("is a backup of another cluster, with {}. A new cluster is another one, even under the old name. If this cluster was restored from that file, start the node that ran the restore", count(*.0))]
     OtherCluster(u64),
     #[error(
         "may have the other side's keys: a backup of a node that differs neither replaces another, nor is replaced"
