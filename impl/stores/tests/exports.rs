@@ -311,7 +311,8 @@ async fn an_export_removes_dead_parts_and_neither_a_live_one_nor_another_file() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_has_begun_again_keeps_the_export_of_the_lost_one() {
-    let (old, new) = (exported("the only copy").await, Place::new("old", 1));
+    let old = exported("the only copy").await;
+    let new = Place::new("old", 1);
     let file = old.path("export");
     let saved = fs::read(&file).expect("it exists");
 
@@ -335,7 +336,8 @@ async fn a_cluster_that_has_begun_again_keeps_the_export_of_the_lost_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_member_of_a_restored_cluster_replaces_its_source_but_no_later_export() {
-    let (old, new) = (Place::new("old", 1), Place::new("new", 1));
+    let old = Place::new("old", 1);
+    let new = Place::new("new", 1);
     let (node, _) = old.open(1).await;
     for name in ["earlier", "source", "later"] {
         propose(&node, name).await;
@@ -350,4 +352,19 @@ async fn each_member_of_a_restored_cluster_replaces_its_source_but_no_later_expo
     export("source").await.expect("the cluster continues it");
     let error = export("later").await.expect_err("only that file has the last note");
     assert!(error.to_string().contains("Keep the file"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_head_of_an_export_with_a_founding_id_never_changes() {
+    let place = Place::new("shop", 1);
+    let node = place.try_open((1, builder(1)), Journal::default()).await.expect("the node opens");
+    propose(&node, "line").await;
+    let file = place.path("export");
+    let last = node.handle().export(ReadLevel::Stale, &file).await.expect("there is room");
+
+    let id = node.handle().founding().expect("the cluster has begun");
+    let level = 0;
+    let numbers = [last.term.0, last.index.0, level, id.0.get()].map(u64::to_le_bytes);
+    let head = [b"QEXPORT2", numbers.as_flattened()].concat();
+    assert_eq!(fs::read(&file).expect("it exists")[..head.len()], head);
 }

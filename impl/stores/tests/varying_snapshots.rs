@@ -62,7 +62,8 @@ async fn without_a_digest_founders_need_equal_bytes_or_one_founds_alone() {
     let nodes = open_all(&place, &stores(Header::Time)).await;
     refuse_each_other(&nodes[0], &nodes[1]).await;
 
-    let (place, stores) = (Place::new("shop", 1), stores(Header::Time));
+    let place = Place::new("shop", 1);
+    let stores = stores(Header::Time);
     let nodes = open_all(&place, &stores).await;
     propose(&nodes[0], "+").await;
     add(&nodes[0], &nodes[1]).await;

@@ -30,7 +30,7 @@ impl<T, P: Promises> FileIndex<T, P> {
     /// Writes a file, and then notes that in the index. `note` gets the result of `write`.
     ///
     /// # Errors
-    /// That of `write`. The index stays as it is then.
+    /// The function `write` has failed. The index is then unchanged.
     pub fn write<W, R, E>(
         &self,
         write: impl FnOnce() -> Result<W, E>,

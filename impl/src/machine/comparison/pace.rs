@@ -54,7 +54,7 @@ impl RoundPace {
         }
     }
 
-    /// How long this duty must still wait. `snapshots` counts those of this node.
+    /// How long this duty must still wait. `snapshots` is the number of snapshots that this node has taken.
     pub(crate) fn wait(
         &mut self,
         standing: &Standing,

@@ -240,7 +240,7 @@ impl Standing {
         self.copy.as_ref().filter(|_| mark == self.mark() && self.is_reported())
     }
 
-    /// Whether the latest round has this node's digest. Another digest there is that of an earlier run.
+    /// Whether the latest round has this node's present digest. The node may have logged another one before a restart.
     fn is_reported(&self) -> bool {
         let OwnDigest::Taken(mark, summary) = self.own else { return false };
         let logged = self.id.and_then(|id| self.comparison.reports.get(&id));

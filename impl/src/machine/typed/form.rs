@@ -182,7 +182,7 @@ mod tests {
         assert_eq!(keyed("Ann"), keyed("Bob"));
     }
 
-    /// A node compares this number with that of its earlier release.
+    /// Logs store this number, and an upgraded node compares it with its own.
     #[test]
     fn the_form_of_a_value_never_changes() {
         assert_eq!(

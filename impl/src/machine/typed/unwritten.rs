@@ -17,7 +17,7 @@ use super::cbor::writer::{Collection, TokenSink, emit};
 use super::cbor::{CborForm, DEEPEST, DecodeProgress};
 use super::fingerprint::Fingerprint;
 
-/// The name of a struct or an enum, and that of its field.
+/// The name of a struct or an enum, and the field's name.
 type FieldName = (&'static str, &'static str);
 
 /// A thread remembers so many kinds of commands.
