@@ -16,7 +16,7 @@ fn main() {
     println!("cargo::rustc-env=QUORATE_MODEL_HASH={model}");
     println!("cargo::rustc-env=QUORATE_CLAIMS_HASH={}", source_hash::hash_of_claims(&sources));
 
-    sources.extend(source_hash::read("actors", &folder("actors", "actors/src")));
+    sources.extend(source_hash::read("actors", &folder("actors", "actors/core/src")));
     sources.extend(source_hash::read("actors/symbolic", &folder("symbolic", "symbolic/src")));
     println!("cargo::rustc-env=QUORATE_ACTORS_HASH={}", source_hash::hash_of_actors(&sources));
 }

@@ -38,11 +38,10 @@ const UNHASHED: &[&str] = &[
     "checker/search/usable_memory.rs",
     "actors/search/memory.rs",
     // Of the actor model, only the verdicts and counts of exhaustive searches are recorded.
-    "actors/phantom/",
-    "actors/results/",
+    "actors/register.rs",
     "actors/search/coverage.rs",
     "actors/walk/",
-    "actors/program/",
+    "actors/words/",
     "actors/symbolic/tests/",
 ];
 

@@ -1,6 +1,12 @@
 //! Shows the tests of this crate that `cargo test` finds in other packages.
 
 #[test]
+#[ignore = "in a package of their own: cargo test -p quorate-node-tests"]
+fn the_tests_of_clusters_in_one_process() {
+    quorate_test_support::cargo::test("quorate-node-tests");
+}
+
+#[test]
 #[ignore = "in a package of their own: cargo test -p quorate-stores"]
 fn the_tests_with_sqlite_and_redb() {
     quorate_test_support::cargo::test("quorate-stores");

@@ -150,7 +150,7 @@ fn a_damaged_export_is_refused() {
         (text.lines().take(9).collect(), "this is not JSON"),
         ("{\"#meta\": {}, \"states\": []}".to_owned(), "no trace that Quorate has exported"),
         ("{\"quorate_run\": 2}".to_owned(), "has format 2"),
-        (include_str!("../actors/tests/fixtures/double-vote.json").to_owned(), "-p quorate-actors"),
+        (include_str!("../actors/suite/fixtures/double-vote.json").to_owned(), "-p quorate-actors"),
     ] {
         std::fs::write(&file, damaged).unwrap();
         let text = refusal(&["explore", "--trace", file.to_str().unwrap()]);

@@ -104,7 +104,7 @@ fn each_hash_changes_only_with_the_code_that_decides() {
 fn the_actor_models_hash_changes_with_a_property_or_the_monitor_but_not_with_its_words() {
     let model = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut sources = source_hash::read("spec", &model.join("../spec/src"));
-    sources.extend(source_hash::read("actors", &model.join("actors/src")));
+    sources.extend(source_hash::read("actors", &model.join("actors/core/src")));
     sources.extend(source_hash::read("actors/symbolic", &model.join("symbolic/src")));
 
     for (file, changes) in [
@@ -112,7 +112,7 @@ fn the_actor_models_hash_changes_with_a_property_or_the_monitor_but_not_with_its
         ("actors/monitor.rs", true),
         ("actors/symbolic/table.rs", true),
         ("spec/monitor/mod.rs", true),
-        ("actors/results/report.rs", false),
+        ("actors/words/story.rs", false),
     ] {
         let mut edited = sources.clone();
         edited.insert(file.to_owned(), sources[file].replace("let ", "let mut "));

@@ -135,7 +135,7 @@ fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
     for scenario in recorded["scenarios"].as_array().expect("a list") {
         let name = scenario["name"].as_str().expect("a text");
 
-        // `actor_any_network.rs` plants the bugs of these.
+        // `model/actors/suite/any_network.rs` plants the bugs of these.
         if named(name).is_any_network {
             continue;
         }

@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 pub fn actors_program() -> PathBuf {
     // Plain `cargo test` builds the same, so this usually finds nothing to do.
     let mut build = cargo_test();
-    build.args(["--test", "actor_program", "--no-run", "--message-format=json-render-diagnostics"]);
+    build.args(["--test", "actor_model", "--no-run", "--message-format=json-render-diagnostics"]);
     let output = build.stderr(Stdio::inherit()).output().expect("cargo starts");
     assert!(output.status.success(), "quorate-actors does not build");
     let messages = serde_json::Deserializer::from_slice(&output.stdout).into_iter();

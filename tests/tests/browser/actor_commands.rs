@@ -14,7 +14,7 @@ const OWN_PAGE: &str = "model/actors/README.md";
 
 /// What stands for each placeholder of the manual and of `--help`.
 const SAMPLES: [(&str, &str); 4] = [
-    ("FILE", "model/actors/tests/fixtures/double-vote.json"),
+    ("FILE", "model/actors/suite/fixtures/double-vote.json"),
     ("SCENARIO", "elect"),
     ("BUG", "LongLease"),
     ("PROPERTY", "RivalInLeadersTerm"),

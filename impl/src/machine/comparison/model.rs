@@ -456,6 +456,7 @@ const NEWER_PROGRAM: Faults = Faults(Scenario::NewerProgram, 1);
 const WRONG_REPLAYS: Faults = Faults(Scenario::WrongReplays, 2);
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn only_equal_states_go_on_serving_and_no_healthy_node_is_accused() {
     holds(SMALL);
 }
@@ -489,6 +490,7 @@ fn mutant_judges_by_the_first_reports() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn mutant_lets_each_leader_serve_its_own_copy() {
     breaks(SMALL, Safeguard::KeepsNamedCopy, NAMED_SERVES);
 }

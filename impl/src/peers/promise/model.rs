@@ -343,6 +343,7 @@ fn a_lease_is_safe_across_restarts_with_any_settings() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn a_lease_is_safe_without_a_handshake() {
     holds(BY_LETTERS);
 }

@@ -3,7 +3,6 @@
 //! This second model adds Stateright's own client to the actors. Stateright's `LinearizabilityTester`
 //! judges what the client sees.
 
-mod register;
 mod view;
 
 use std::error::Error;
@@ -14,12 +13,13 @@ use std::sync::Arc;
 use quorate_actors::results::page::{
     DEFAULT_ADDRESS, Finding, Goal, MOST_STATES, Page, Position, Reserved, Step, reserve,
 };
-use quorate_actors::results::{Steps, grouped, line, news, opening, wrapped};
+use quorate_actors::results::{Program, Steps, grouped, line, news, opening, wrapped};
 use quorate_actors::{BUGS, Bug, model, with_monitor};
-use stateright::{Checker, Expectation, HasDiscoveries, Model, Path};
+use stateright::{Expectation, Model, Path};
 
-use register::{
-    FIRST_VALUE, LINEARIZABLE, READ_ANSWERED, RegisterAction, RegisterModel, register, scenario,
+use quorate_actors_core::register::{
+    self, FIRST_VALUE, LINEARIZABLE, READ_ANSWERED, RegisterAction, RegisterModel, register,
+    scenario,
 };
 use view::{Register, cluster, step, story};
 
@@ -144,11 +144,10 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
     )?;
     let _ = writeln!(stderr(), "Searching. Without a bug, this takes up to a minute.");
 
-    let checker = register(model(scenario(), bug), reads_from_n0).checker();
-    let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-    let Some(path) = checker.discovery(LINEARIZABLE) else {
-        let states = grouped(checker.unique_state_count());
-        let answers = if checker.discovery(READ_ANSWERED).is_some() { "can" } else { "cannot" };
+    let found = register::search(register(model(scenario(), bug), reads_from_n0), usize::MAX);
+    let Some(actions) = found.runs.get(LINEARIZABLE) else {
+        let states = grouped(found.states);
+        let answers = if found.runs.contains_key(READ_ANSWERED) { "can" } else { "cannot" };
         writeln!(
             stdout(),
             "  Linearizable in all {states} states. {reader} {answers} answer the read."
@@ -156,7 +155,7 @@ fn search(bug: Bug, reads_from_n0: bool) -> io::Result<Option<Violation>> {
         return Ok(None);
     };
 
-    let (run, steps) = shown_run(bug, reads_from_n0, &path.into_actions());
+    let (run, steps) = shown_run(bug, reads_from_n0, actions);
     Ok(Some(Violation { reads_from_n0, run, steps }))
 }
 
@@ -200,8 +199,8 @@ fn print_run(bug: Bug, violation: &Violation) -> io::Result<()> {
     }
     writeln!(out, "\n{}", wrapped(&story(LINEARIZABLE, run), ""))?;
     if bug != Bug::None {
-        let command = "cargo run -p quorate-actors --bin phantom-leader -- explore";
-        writeln!(out, "\nTo see it in a browser:\n{command} {bug:?}")?;
+        let program = Program::Phantom;
+        writeln!(out, "\nTo see it in a browser:\n{program} explore {bug:?}")?;
     }
     writeln!(out, "\nFailed: Stateright's LinearizabilityTester rejects this history.")
 }
@@ -232,11 +231,10 @@ fn find(bug: Bug, reads_from_n0: bool, name: &'static str) -> Finding {
     let mut searched = register(model(scenario(), bug), reads_from_n0);
     searched.properties.retain(|it| it.name == name);
 
-    // Stateright's limit also counts the states that it meets again.
-    let checker = searched.checker().target_state_count(MOST_STATES).spawn_bfs().join();
-    match checker.discovery(name) {
-        Some(path) => Finding::Run(shown_run(bug, reads_from_n0, &path.into_actions()).1),
-        None if checker.state_count() < MOST_STATES => Finding::NoRun,
+    let found = register::search(searched, MOST_STATES);
+    match found.runs.get(name) {
+        Some(actions) => Finding::Run(shown_run(bug, reads_from_n0, actions).1),
+        None if found.visits < MOST_STATES => Finding::NoRun,
         None => Finding::GaveUp,
     }
 }

@@ -11,7 +11,7 @@ use stateright::actor::register::RegisterMsg;
 use stateright::actor::{Envelope, Id, Network};
 use stateright::{Expectation, Model};
 
-use crate::register::{
+use quorate_actors_core::register::{
     FIRST_VALUE, READ_ANSWERED, RegisterAction, RegisterModel, RegisterState, scenario, servers_of,
 };
 

@@ -33,7 +33,7 @@ pub(crate) fn recorded_states(scenario: &Scenario) -> Option<NonZeroUsize> {
     // A check of families asks for hundreds of scenarios, and reading the record takes time.
     DEEP.iter().find(|it| it.name == scenario.name)?;
 
-    let record: Value = serde_json::from_str(include_str!("../../../actors-deep.json")).ok()?;
+    let record: Value = serde_json::from_str(include_str!("../../deep.json")).ok()?;
     let bounds = scenario.to_string();
 
     let search = record["scenarios"].as_array()?.iter().find(|it| it["bounds"] == bounds)?;

@@ -1,6 +1,6 @@
 //! The text of `--help`, and the advice for a word that the program does not know.
 
-use quorate_actors::results::wrapped;
+use quorate_actors::results::{Program, wrapped};
 use quorate_actors::{
     BUGS, Bug, DEEP, LARGE, SCENARIOS, Scenario, WALKS, every_change, families, model,
     symbolic_defaults, symbolic_families,
@@ -29,10 +29,6 @@ const EXIT_CODES: &str = "\
 Exit codes: 0 passed, 1 a violation, a missing witness or an untested PROPERTY,
 2 an error, 3 incomplete: stopped at a limit, or at the example of a witness.
 After Ctrl-C, a check reports how far it came, and then ends by that signal.";
-
-const OTHER_CLUSTERS: &str = "\
-For other clusters, use the larger checker. For example:
-cargo run --release -p quorate-model -- check --voters 4 --terms 1";
 
 const NAMES_OF_CHANGES: &str = "--help lists the families, and a family's -v lists its scenarios. \
 In a name such as change-duel-012-to-013, n0 leads. Then come the servers that stay, leave and join.";
@@ -72,7 +68,7 @@ pub(crate) fn help() -> String {
     let lists = lists.map(|list| wrapped(&list, "  ")).join("\n");
     let options = Vec::from_iter(OPTIONS.iter().map(line_of)).join("\n");
 
-    [USAGE, &options, EXIT_CODES, &lists, OTHER_CLUSTERS].join("\n\n")
+    [USAGE, &options, EXIT_CODES, &lists, &other_clusters()].join("\n\n")
 }
 
 fn line_of(flag: &Flag) -> String {
@@ -116,7 +112,7 @@ pub(crate) fn unknown(word: &str) -> String {
         Some((_, nearest)) => wrapped(&format!("{error} Did you mean {nearest}?"), ""),
         None => {
             let advice = "--help lists them. quorate-model has more bounds, mutants and claims.";
-            format!("{}\n{OTHER_CLUSTERS}", wrapped(&format!("{error} {advice}"), ""))
+            format!("{}\n{}", wrapped(&format!("{error} {advice}"), ""), other_clusters())
         }
     }
 }
@@ -138,4 +134,11 @@ fn names(scenarios: &[Scenario]) -> String {
 
 fn family_names(families: &[(&str, &[Scenario])]) -> String {
     Vec::from_iter(families.iter().map(|(name, _)| *name)).join(" ")
+}
+
+fn other_clusters() -> String {
+    format!(
+        "For other clusters, use the larger checker. For example:\n{} check --voters 4 --terms 1",
+        Program::Checker
+    )
 }

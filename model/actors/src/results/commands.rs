@@ -1,12 +1,44 @@
 //! The commands that a result tells the user to run next.
 
+use std::fmt::{self, Display, Formatter};
+
 use super::bounds::changed_bounds;
 use super::{DEFAULT_SEED, Outcome};
-use crate::names::is_built_in;
-use crate::scenarios::family_of;
-use crate::{Bug, SCENARIOS, Scenario, WALKS, symbolic_defaults};
+use crate::{Bug, SCENARIOS, Scenario, WALKS, family_of, is_built_in, symbolic_defaults};
 
-pub(super) const PROGRAM: &str = "cargo run -p quorate-actors --";
+pub(super) const PROGRAM: Program = Program::Actors;
+
+/// Displays the words that start a program: through Cargo in a clone, or else by its installed name.
+#[derive(Clone, Copy)]
+pub enum Program {
+    /// `quorate-actors`
+    Actors,
+    /// `phantom-leader`
+    Phantom,
+    /// `quorate-model`, the larger checker.
+    Checker,
+}
+
+impl Display for Program {
+    fn fmt(&self, f: &mut Formatter) -> fmt::Result {
+        let (name, in_clone) = match self {
+            Program::Actors => ("quorate-actors", "cargo run -p quorate-actors --"),
+            Program::Phantom => {
+                ("phantom-leader", "cargo run -p quorate-actors --bin phantom-leader --")
+            }
+            Program::Checker => ("quorate-model", "cargo run --release -p quorate-model --"),
+        };
+        f.write_str(if is_installed() { name } else { in_clone })
+    }
+}
+
+/// Whether one of this crate's programs runs outside Cargo's folder, where `build` would be beside it.
+fn is_installed() -> bool {
+    let Ok(path) = std::env::current_exe() else { return false };
+    let is_ours =
+        path.file_stem().is_some_and(|it| it == "quorate-actors" || it == "phantom-leader");
+    is_ours && !path.with_file_name("build").is_dir()
+}
 
 /// Whether the program can repeat this search. It knows no scenario and no code of another crate.
 pub(super) fn can_repeat(outcome: &Outcome) -> bool {
@@ -63,7 +95,7 @@ pub(super) fn command_for_harm(
     let has_wider_check = is_default || family.is_some();
 
     // The harm often lies in another scenario than the first wrong step.
-    let mut words = vec![PROGRAM.to_owned()];
+    let mut words = vec![PROGRAM.to_string()];
     if is_searched || (has_wider_check && is_unchanged) {
         words.extend(family.map(str::to_owned));
         words.extend(name_of(bug));

@@ -5,6 +5,7 @@ mod lies;
 mod writes;
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use quickcheck::{Arbitrary, Gen};
 use quorate_spec::monitor::Monitor;
@@ -69,6 +70,9 @@ const NOT_NEEDED: &[(&[&str], &str)] = &[
 
 /// The scripts of this seed produce every kind of message and each falsification.
 const USUAL_SEED: u64 = 1;
+
+/// Two tests read this result, which takes many seconds.
+static USUAL: LazyLock<BTreeMap<String, Option<Step>>> = LazyLock::new(|| falsify(USUAL_SEED));
 
 fn of_message(sent: &Outgoing, step: &Step) -> Lies<Outgoing> {
     let Outgoing { needs, to, message: Message { term, stamp, body } } = sent;
@@ -244,14 +248,15 @@ fn is_covered(name: &str, excuse: &str) -> bool {
 
 #[test]
 fn prop_the_monitor_rejects_each_false_field_that_the_proof_needs() {
-    let mut holes = falsify(chosen_seed_or(USUAL_SEED));
+    let seed = chosen_seed_or(USUAL_SEED);
+    let mut holes = if seed == USUAL_SEED { USUAL.clone() } else { falsify(seed) };
     holes.retain(|name, step| step.is_some() && !excuses().any(|excuse| is_covered(name, excuse)));
     assert!(holes.is_empty(), "{:#?}\nThe first: {:?}", holes.keys(), holes.values().next());
 }
 
 #[test]
 fn each_kind_of_message_is_falsified_and_each_listed_field_is_really_ignored() {
-    let tried = falsify(USUAL_SEED);
+    let tried = &*USUAL;
 
     // No step sends a SnapshotLost, so a copy is falsified into one.
     let sent = Kind::ALL.into_iter().filter(|kind| *kind != Kind::SnapshotLost);

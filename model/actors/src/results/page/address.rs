@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::PHANTOM;
 use crate::results::DEFAULT_SEED;
-use crate::results::commands::{PROGRAM, arguments, quoted};
+use crate::results::commands::{PROGRAM, Program, arguments, quoted};
 use crate::{BUGS, Bug, Scenario};
 
 const CHECK_DIGITS: usize = 8;
@@ -131,7 +131,7 @@ impl Subject {
     /// The command that serves the subject, after a search for the goal if there is one.
     pub(super) fn command(&self, goal: Option<&str>) -> Option<String> {
         if self.scenario == PHANTOM {
-            let program = "cargo run -p quorate-actors --bin phantom-leader --";
+            let program = Program::Phantom;
             return Some(format!("{program} explore{}", self.bug_as_word()));
         }
         let goal = goal.map_or(String::new(), |name| format!(" {}", quoted(name)));

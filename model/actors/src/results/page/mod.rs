@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+pub use quorate_actors_core::register::PHANTOM;
 use quorate_relay::{avoid_ui_folder, choose, listen, permitted, relay, request, url};
 use stateright::actor::Id;
 use stateright::{Expectation, Model};
@@ -27,9 +28,6 @@ use trail::Trail;
 
 /// Where `explore` listens, unless the user chooses another address.
 pub const DEFAULT_ADDRESS: &str = "127.0.0.1:3000";
-
-/// The name of the scenario of the program `phantom-leader`.
-pub const PHANTOM: &str = "phantom";
 
 /// What the Explorer shows.
 pub struct Page {

@@ -4,8 +4,7 @@ use quorate_spec::NodeId;
 use serde_json::{Value, json};
 use stateright::actor::{ActorModelAction, Envelope, Id};
 
-use crate::actor::node_id;
-use crate::{Action, Group, Msg, Timer};
+use crate::{Action, Group, Msg, Timer, node_id};
 
 /// The value that stands for this action, and for no other.
 pub(in crate::results) fn saved_action(action: &Action) -> Value {

@@ -7,11 +7,10 @@ use stateright::actor::Envelope;
 
 use super::actions::saved_action;
 use super::{MARK, VERSION};
-use crate::actor::node_id;
-use crate::results::labels::{lasting, lease, members, promise};
+use crate::results::labels::{is_on_disk, lasting, lease, members_of, promise};
 use crate::results::steps;
 use crate::search::Run;
-use crate::{Bug, RELEASE, RaftModel, Scenario, Server, State, model_for, servers_of};
+use crate::{Bug, RELEASE, RaftModel, Scenario, Server, State, model_for, node_id, servers_of};
 
 /// The document of a run that the program has found in this scenario, with this bug.
 pub fn export(scenario: &Scenario, bug: Bug, run: &Run) -> Value {
@@ -76,7 +75,7 @@ fn node(server: &Server) -> Value {
             "index": id.index.0,
             "term": id.term.0,
             "committed": id.index <= node.commit_index(),
-            "durable": server.disk.log.contains(id),
+            "durable": is_on_disk(server, id),
         })
     };
 
@@ -90,7 +89,7 @@ fn node(server: &Server) -> Value {
         "log": Value::from_iter(node.log().ids().map(entry)),
         "commit": node.commit_index().0,
         "durable": node.durable_index().0,
-        "members": members(&server.quorums.members),
+        "members": members_of(server),
         "promise": promise(server).map(lasting),
         "lease": lease(server).map(lasting),
         "clock": [format!("its clock shows {}", server.now)],
