@@ -13,45 +13,11 @@
 //!        model/ui, embedded            only displays; every verdict comes from the server
 //! ```
 
-mod actors;
-mod decisions;
-mod diagram;
-mod elections;
-mod explanation;
-mod explored;
-mod export;
-mod fields;
-mod guards;
-mod import;
-mod itf;
-mod leases;
-mod link;
-mod one_server;
-mod page;
-mod path;
-mod process;
-mod reads;
-mod reasons;
-mod recorded;
-mod refused;
-mod replays;
-mod routes;
-mod saved;
-mod scenario;
-mod slice;
-mod source;
-mod stock;
-mod stock_page;
-mod story;
-mod tally;
-mod timeline;
-mod title;
-mod tours;
-mod trace;
-mod view;
-mod violation;
-mod violation_file;
-mod walk;
+mod explanations;
+mod files;
+mod serving;
+mod views;
+mod walks;
 
 use std::io;
 use std::net::SocketAddr;
@@ -60,40 +26,38 @@ use std::thread;
 
 use stateright::Model;
 
-pub use actors::ActorWalk;
-pub use decisions::Decisions;
-
-pub use explanation::Explanation;
-pub use explored::{Choice, Explored, drawing};
-pub use export::{explain, export};
-
-pub(crate) use guards::GUARDS_CHECKED;
-pub use import::{Imported, ImportedRoute, actions_of, import, import_link};
-pub use itf::itf;
-pub use link::{follow, hash};
-pub use one_server::OneServerWalk;
-pub use path::PathState;
-pub(crate) use path::json;
-pub use process::exit_at_signal;
+pub use explanations::decisions::Decisions;
+pub use explanations::explanation::Explanation;
+pub(crate) use explanations::guards::GUARDS_CHECKED;
+pub(crate) use explanations::tally::capital;
+pub use files::export::{explain, export};
+pub use files::import::{Imported, ImportedRoute, actions_of, import, import_link};
+pub use files::itf::itf;
+pub use files::scenario::{Regression, RegressionError, Replayed};
+pub use files::violation::ViolationStory;
+pub use files::violation_file::ViolationFileError;
 pub use quorate_relay::{ListenError, choose, url};
 pub use quorate_spec::property::entry::guard_sentence as meaning;
-pub use recorded::{ReplayError, replay, tell};
-pub use replays::{DatedRoute, recorded_walk};
-pub use routes::Page;
-pub use saved::SavedWalk;
-pub use scenario::{Regression, RegressionError, Replayed};
-pub use slice::{Counterexample, SliceWalk};
-pub(crate) use source::SOURCES;
-pub use source::{FunctionSource, find, instead};
-pub use stock_page::{StockPage, stock_page};
-pub use story::{StepEvent, StepStory};
-pub(crate) use tally::capital;
-pub use tours::{Tour, with_tours};
-pub use trace::TraceWalk;
-pub use view::StateView;
-pub use violation::ViolationStory;
-pub use violation_file::ViolationFileError;
-pub use walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
+pub use serving::explored::{Choice, Explored, drawing};
+pub use serving::link::{follow, hash};
+pub use serving::process::exit_at_signal;
+pub use serving::routes::Page;
+pub use serving::stock_page::{StockPage, stock_page};
+pub use serving::tours::{Tour, with_tours};
+pub use views::path::PathState;
+pub(crate) use views::path::json;
+pub(crate) use views::source::SOURCES;
+pub use views::source::{FunctionSource, find, instead};
+pub use views::story::{StepEvent, StepStory};
+pub use views::view::StateView;
+pub use walks::actors::ActorWalk;
+pub use walks::one_server::OneServerWalk;
+pub use walks::recorded::{ReplayError, replay, tell};
+pub use walks::replays::{DatedRoute, recorded_walk};
+pub use walks::saved::SavedWalk;
+pub use walks::slice::{Counterexample, SliceWalk};
+pub use walks::trace::TraceWalk;
+pub use walks::walk::{ClaimView, HeldLease, MutantView, PageHeader, Walk};
 
 /// The link to the state after these actions.
 ///
@@ -114,7 +78,7 @@ pub fn stateright_link<W: Walk>(
 ) -> Option<String> {
     let hash = hash(&**walk, &walk.header(), actions)?;
     let page = stock_page(Arc::clone(walk))?;
-    let path = page.path_of(walk, &link::indices(&hash)?)?;
+    let path = page.path_of(walk, &serving::link::indices(&hash)?)?;
     Some(format!("{}{}", url(at), page.link(&path)?))
 }
 
@@ -154,7 +118,7 @@ pub fn serve_all<W: Walk>(
     quorate_relay::avoid_ui_folder()?;
 
     let model = Explored::of_all(walks);
-    let routes = routes::Routes::new(model.walks(), inner, home);
+    let routes = serving::routes::Routes::new(model.walks(), inner, home);
     thread::spawn(move || quorate_relay::relay(&front, &routes, remote));
     model.checker().serve(inner);
     Ok(())
