@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The hash of [`code`] when its conditions were last vetted. A test prints the present hash.
-pub(crate) const VETTED: u64 = 0x0a84_5738_2b11_07d9;
+pub(crate) const VETTED: u64 = 0x0a6f_2717_c9be_bb60;
 
 pub(crate) const PROPERTIES: &str = include_str!("properties.rs");
 
