@@ -9,7 +9,7 @@ from pathlib import Path
 import lean
 import smt
 from obligations import obligations
-from page import HOME, Page, ProofError
+from page import Page, ProofError, whole_text
 
 
 def export(page: Page, folder: Path) -> None:
@@ -40,7 +40,7 @@ def main() -> int:
         commands.add_parser(name, help=purpose).add_argument("folder", type=Path, help="where the files go")
     arguments = parser.parse_args()
     try:
-        page = Page((HOME / "README.md").read_text(encoding="utf-8"))
+        page = Page(whole_text())
         if arguments.command == "cvc5":
             solve(page)
         elif arguments.command == "current":

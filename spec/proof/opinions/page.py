@@ -85,6 +85,15 @@ class Lemma:
         return quantified("all", self.variables, self.about(*self.variables))
 
 
+def whole_text() -> str:
+    """The page, with each line `include FILE` replaced by that file."""
+
+    def read(name: str) -> str:
+        return (HOME / name).read_text(encoding="utf-8")
+
+    return re.sub(r"^include (\S+)\n", lambda line: read(line[1]), read("README.md"), flags=re.MULTILINE)
+
+
 def items_of(text: str) -> list[Item]:
     items: list[Item] = []
     for block in re.findall(r"^```proof\n(.*?)^```", text, re.MULTILINE | re.DOTALL):

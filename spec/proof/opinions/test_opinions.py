@@ -8,10 +8,10 @@ import lean
 import smt
 from logic import TRUE
 from obligations import obligations
-from page import HOME, Page, ProofError
+from page import Page, ProofError, whole_text
 from proofs import Proofs
 
-TEXT = (HOME / "README.md").read_text(encoding="utf-8")
+TEXT = whole_text()
 VOTE_IS_FREE = "guard vote_is_free: all d: voted(n, t, d) implies d = c"
 
 
@@ -55,7 +55,7 @@ class Record(unittest.TestCase):
                 lean.require_current(page)
 
     def test_changed_prose_needs_none(self) -> None:
-        lean.require_current(changed("## The way of the proof", "## The lemmas"))
+        lean.require_current(changed("## The invariant", "## The lemmas"))
 
 
 class Cvc5(unittest.TestCase):

@@ -6,6 +6,13 @@ use crate::reader::{Free, Scope, Vocabulary, order, words};
 /// The page that explains the proof. The blocks marked `proof` are its formal text.
 pub const PAGE: &str = include_str!("../README.md");
 
+/// Each line of the page that stands for a file of invariants and lemmas, with that file's text.
+const INCLUDED: [(&str, &str); 3] = [
+    ("include invariants/log.proof", include_str!("../invariants/log.proof")),
+    ("include invariants/leases.proof", include_str!("../invariants/leases.proof")),
+    ("include invariants/pre-votes.proof", include_str!("../invariants/pre-votes.proof")),
+];
+
 /// A formula with a name.
 #[derive(Clone, Debug)]
 pub struct Named {
@@ -127,7 +134,9 @@ impl Theory {
     /// What is wrong, and where.
     pub fn read(page: &str) -> Result<Theory, String> {
         let mut theory = Theory::default();
-        let mut items = items(page);
+        let whole =
+            INCLUDED.iter().fold(page.to_owned(), |page, (line, text)| page.replace(line, text));
+        let mut items = items(&whole);
 
         // The page may use names before it declares them.
         let declares = ["sort", "function", "relation", "define"];
