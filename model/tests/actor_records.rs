@@ -77,28 +77,6 @@ fn the_front_page_has_the_recorded_counts() {
     compare_or_write("README.md", &page, RECORD);
 }
 
-#[test]
-fn the_table_of_scenarios_has_the_recorded_counts() {
-    const PAGE: &str = "model/actors/README.md";
-    let deep = searches(&read(DEEP));
-    let mut page = read(PAGE);
-
-    // The scenarios of the symbolic search have no rows of their own.
-    for search in searches(&read(DEFAULT)).into_iter().filter(|it| it["states_as_text"].is_null()) {
-        let name = search["name"].as_str().unwrap();
-        let row = page.lines().find(|line| line.starts_with(&format!("| `{name}` |")));
-        let row = row.unwrap_or_else(|| panic!("add a row for `{name}` to {PAGE}"));
-
-        let with_two = deep.iter().find(|it| it["name"] == name);
-        let mut cells = Vec::from_iter(row.split(" | ").map(str::to_owned));
-        cells[7] = grouped(states([&search]));
-        cells[8] = with_two.map_or("–".to_owned(), |it| grouped(states([it])));
-
-        page = page.replace(row, &cells.join(" | "));
-    }
-    compare_or_write(PAGE, &page, RECORD);
-}
-
 /// The record of these searches, with all that shows when it is outdated.
 fn deep_record(deep: Vec<Value>) -> Value {
     let default = searches(&read(DEFAULT));

@@ -20,7 +20,7 @@ use quorate_test_support::manual;
 const WAITS: &str = "Press Ctrl-C to stop.";
 
 /// The number of commands that run here. It reveals a page or a block that is no longer found.
-const COMMANDS: usize = 39;
+const COMMANDS: usize = 33;
 
 /// How a command begins, and the program that it runs.
 const PROGRAMS: [(&str, &str); 4] = [

@@ -1,6 +1,6 @@
 //! What `quorate-actors --deep` has found. `.ci/long actor-deep` compares `model/actors-deep.json` with it.
 
-use quorate_testbed::server::narrate::{grouped, joined};
+use quorate_testbed::server::narrate::{counted, grouped};
 use serde::Deserialize;
 
 use super::ActorResults;
@@ -52,24 +52,24 @@ impl DeepActorResults {
             || !self.scenarios.iter().all(is_unchanged)
     }
 
-    /// Where this property holds.
+    /// In how many searches this property holds.
     #[must_use]
     pub fn sentences(&self, property: &str) -> String {
         let results = self.scenarios.iter().map(|deep| &deep.result);
         let holds = |it: &&Scenario| it.properties.get(property).is_some_and(|it| it == "holds");
         let holding = Vec::from_iter(results.filter(holds));
 
-        let names = joined(holding.iter().map(|it| format!("`{}`", it.name)), ", ");
+        let scenarios = counted(holding.len(), "scenario");
         let states = grouped(holding.iter().map(|it| it.states).sum());
 
         if holding.is_empty() {
             "No recorded search puts it at stake.".to_owned()
         } else if self.is_outdated() {
             format!(
-                "**The record is outdated.** With earlier code, it held in {names}: {states} states."
+                "**The record is outdated.** With earlier code, it held in {scenarios}, with {states} states."
             )
         } else {
-            format!("It holds in {names}: {states} states.")
+            format!("It holds in {scenarios}, with {states} states.")
         }
     }
 }

@@ -45,10 +45,6 @@ pub(super) struct Scenario {
 struct RandomWalks {
     steps: u64,
     #[serde(default)]
-    highest_term: u64,
-    #[serde(default)]
-    bounds: String,
-    #[serde(default)]
     properties: BTreeMap<String, String>,
 }
 
@@ -110,7 +106,7 @@ impl ActorResults {
         text
     }
 
-    /// Where this property holds or was sampled, and within which bounds.
+    /// In how many scenarios this property holds, and within which bounds.
     pub(super) fn with_bounds(&self, property: &str) -> String {
         let has = |all: &BTreeMap<String, String>, verdict: &str| {
             all.get(property).is_some_and(|it| it == verdict)
@@ -119,32 +115,23 @@ impl ActorResults {
         if holding.is_empty() || self.scenarios.iter().any(|it| has(&it.properties, "VIOLATED")) {
             return self.sentences(property, grouped);
         }
-        let names = joined(holding.iter().map(|it| format!("`{}`", it.name)), ", ");
+        let scenarios = counted(holding.len(), "scenario");
         let states = grouped(holding.iter().map(|it| it.states).sum());
         let [servers, terms, messages] = widest(holding.iter().map(|it| &*it.bounds));
-        let text = format!(
-            "It holds in {names}: {states} states. Widest bounds: {servers}, {terms} and {messages} in flight."
-        );
-
-        let sampled = Vec::from_iter(self.walks.iter().filter(|it| it.samples(property)));
-        let Some(term) = sampled.iter().map(|it| it.highest_term).max() else { return text };
-        let steps = grouped(sampled.iter().map(|it| it.steps).sum());
-        let [servers, _, messages] = widest(sampled.iter().map(|it| &*it.bounds));
         format!(
-            "{text} Random walks sample {steps} steps, with up to {servers} and {messages} in flight. One reaches term {term}."
+            "It holds in {scenarios}, with {states} states. Widest bounds: {servers}, {terms} and {messages} in flight."
         )
     }
 
-    /// Where the default check's symbolic searches show that this property holds.
+    /// How much of the searches on any network the default check repeats for this property.
     pub(super) fn symbolic(&self, property: &str) -> String {
         let holding = self.holding(property, true);
         if holding.is_empty() {
             return "No search of the default check puts it at stake.".to_owned();
         }
 
-        let names = joined(holding.iter().map(|it| format!("`{}`", it.name)), ", ");
         format!(
-            "It holds in {names}: {} combinations of servers.",
+            "The default check covers a part, with {} combinations of servers.",
             grouped(holding.iter().map(|it| it.states).sum())
         )
     }

@@ -1,4 +1,4 @@
-//! The matrix of features that are checked together, for `CLAIMS.md` and `quorate-model coverage`.
+//! The matrix of features that are checked together, for `quorate-model coverage`.
 
 use quorate_checker::search::combinations::{Combination, combinations};
 use quorate_checker::slices;
@@ -75,21 +75,6 @@ impl Matrix {
             self.combinations.iter().filter(|it| it.features.len() == size).map(row).collect()
         };
         json!({ "pairs": of(2), "triples": of(3) })
-    }
-
-    /// The section of `CLAIMS.md`.
-    pub(super) fn section(&self) -> String {
-        let (header, rows) = self.table();
-        let line = |cells: &Vec<String>| format!("| {} |\n", cells.join(" | "));
-        let rule = format!("|---|{}\n", "--:|".repeat(header.len() - 1));
-        let header = line(&header);
-        let rows = rows.iter().map(line).collect::<String>();
-        let triples: Vec<String> = self.triples().map(Combination::name).collect();
-        format!(
-            "\n## Features that are checked together\n\n{LEGEND} `coverage window snapshots` prints such a run.\n\n\
-             {header}{rule}{rows}\n`check --all` also has these triples: {}.\n",
-            triples.join("; ")
-        )
     }
 
     fn in_first(&self, combination: &Combination) -> Vec<&'static str> {

@@ -37,7 +37,6 @@ use quorate_testbed::server::narrate::counted;
 pub use actor_deep::{ACTOR_MODEL, DeepActorResults};
 pub use actor_model::ActorResults;
 pub use claim::{commands, rows, summary};
-use matrix::Matrix;
 use results::{Record, ResultFile};
 pub(crate) use text::NOT_CLAIMED;
 use topics::{TOPICS, Topic};
@@ -47,16 +46,15 @@ use topics::{TOPICS, Topic};
 pub fn page(record: &Record) -> String {
     [
         main_claims::section(&record.results).as_str(),
+        text::NOT_CLAIMED,
+        &proved::section(),
+        &one_server::section(),
         text::ALL_CLAIMS,
         &deep_slices(&record.deep),
         &claims_by_topic(&record.results),
         text::ASSUMPTIONS,
         &reductions::section(),
-        text::NOT_CLAIMED,
-        &proved::section(),
-        &one_server::section(),
         decisions::SECTION,
-        &Matrix::find(1).section(),
     ]
     .concat()
 }
@@ -79,17 +77,10 @@ fn claim_rows(topic: Topic, results: &ResultFile) -> String {
         let name = entry.claim.name();
         let file = entry.file;
         let sentence = sentence_cell(entry.claim);
-        let mutants = mutants_of(entry.claim).count();
         let result = result_cell(entry.claim, results);
 
-        let code = entry.constrains.iter().map(|path| {
-            let module = path.rsplit('/').next().unwrap_or(path);
-            format!("[{module}](spec/src/{path}.rs)")
-        });
-        let code = code.collect::<Vec<_>>().join(", ");
-
         // Writing into a String cannot fail.
-        let _ = writeln!(text, "| [{name}]({file}) | {sentence} | {result} | {mutants} | {code} |");
+        let _ = writeln!(text, "| [{name}]({file}) | {sentence} | {result} |");
     }
     text
 }

@@ -10,11 +10,8 @@ pub(super) fn section() -> String {
     let claims = CLAIMS.iter().count();
     format!(
         "
-### One server against every kind of input
-
-A slice is a chosen example. The {checks} checks of `quorate-model check one-server` instead give one real server every kind of input, within bounds. No search has over seven voters, and random runs only sample.
+The {checks} checks of [one server](docs/audit/one-server.md) give it every kind of input, within bounds, among up to seven voters.
 They judge Refines and the other claims about one server, {claims} in all. The safety of a whole cluster follows from that only by the proof.
-[Their page](docs/audit/one-server.md) explains the method, and lists the gaps.
 "
     )
 }

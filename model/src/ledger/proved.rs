@@ -90,8 +90,7 @@ pub(super) fn section() -> String {
 ## What is proved, and what is checked
 
 **The algorithm is proved without bounds; the code is checked against it within bounds.** The [proof](spec/proof/README.md) is about an abstract machine, for any number of
-servers, terms, entries, membership changes, restarts and transfers. The machine assumes that the quorums of consecutive configurations intersect.
-Lean proves that assumption for joint consensus. You can [check the proof again](docs/audit/proof.md) with Lean and with the solver cvc5.
+servers, terms, entries, membership changes, restarts and transfers. You can [check it again](docs/audit/proof.md) with Lean and with the solver cvc5.
 
 [Refines](#all-claims) ties each step of the code to that machine: in the scenarios and slices, in random runs of larger clusters, and in a node with [`--verify`](docs/audit/running-node.md).
 Refines can fail: at least {broken} mutants of other safety claims break it too.

@@ -1,10 +1,11 @@
 //! Checks the actor model itself: each planted bug has a counterexample, and no reduction hides one.
 
+#[expect(dead_code, reason = "only `actor_mutants` reads tables")]
 mod pages;
 
 use std::collections::HashSet;
 
-use pages::{README, figures_beside, table};
+use pages::{README, figures_beside};
 use quorate_actors::search::{Outcome, search};
 use quorate_actors::{
     BUGS, Bug, Invariant, PROPERTIES, REFINES, RaftModel, SCENARIOS, Scenario, SmallModel, model,
@@ -57,40 +58,8 @@ fn every_broken_rule_also_breaks_refines() {
     }
 }
 
-/// `model/tests/actor_records.rs` compares the columns of states.
 #[test]
-fn the_table_of_scenarios_has_the_bounds_of_the_code() {
-    let rows = table("scenario");
-    assert_eq!(rows.len(), SCENARIOS.len());
-
-    for (row, scenario) in rows.iter().zip(SCENARIOS) {
-        let rivals = scenario.may_campaign.map_or("all".to_owned(), |rivals| format!("{rivals:?}"));
-        let bounds = [
-            scenario.servers.ids().count().to_string(),
-            scenario.max_term.0.to_string(),
-            scenario.in_flight.to_string(),
-            rivals.trim_matches(['{', '}']).to_owned(),
-            if scenario.is_lossy { "yes" } else { "no" }.to_owned(),
-        ];
-        assert_eq!(row[0], scenario.name);
-        assert_eq!(row[2..7], bounds, "{}", scenario.name);
-
-        for (word, has_it) in [
-            ("crash", scenario.crashes != Some(0)),
-            ("command", scenario.commands != Some(0)),
-            ("slow disk", scenario.has_slow_disks),
-            ("snapshot", scenario.has_snapshots),
-            ("lease", scenario.params.lease.is_some()),
-            ("clocks", scenario.ticks > 0 && scenario.params.lease.is_none()),
-            ("Read-Index", scenario.reads != Some(0)),
-        ] {
-            assert_eq!(row[1].contains(word), has_it, "{word} in {}", scenario.name);
-        }
-    }
-}
-
-#[test]
-fn the_readme_counts_the_limits_that_its_table_leaves_out() {
+fn the_readme_counts_the_scenarios_with_further_limits() {
     let led = SCENARIOS.iter().filter(|it| it.led).count();
     let limited = SCENARIOS.iter().filter_map(|it| it.max_candidates.or(it.max_pre_candidates));
 
@@ -113,16 +82,37 @@ fn the_front_page_has_the_ranges_of_the_bounds() {
     assert_eq!(figures_beside(row, "#the-scenarios"), ranges);
 }
 
-#[test]
-fn each_bug_to_try_does_harm_in_its_scenario() {
-    let mut harmless = Vec::new();
-    for row in table("scenario") {
-        let scenario = named(row[0]);
-        let bug = BUGS.iter().map(|(bug, ..)| *bug).find(|bug| format!("{bug:?}") == row[9]);
+/// Each bug, and default scenarios in which it does harm.
+const HARMFUL: &[(Bug, &str)] = &[
+    (Bug::VotesTwice, "elect repeat even"),
+    (Bug::CountsOldVotes, "late"),
+    (Bug::AnswersForTheLost, "wipe"),
+    (Bug::GrantsBeforeDurable, "handover stall"),
+    (Bug::ForgetsVote, "blackout join"),
+    (Bug::IgnoresLogs, "command"),
+    (Bug::CommitsOldTerms, "eight"),
+    (Bug::LongLease, "lease expire mixed misled"),
+    (Bug::NoPreVote, "third evict failover relet"),
+    (Bug::LeaseAfterAbort, "transfer"),
+    (Bug::LeaseBeforeOwnCommit, "leave"),
+    (Bug::NoJointConsensus, "remove replace add swap demote compact reload narrow"),
+    (Bug::AcksBeforeDurable, "unsynced gap"),
+    (Bug::CountsOwnVoteAtOnce, "alone"),
+    (Bug::DropsMatchingLog, "snapshot"),
+    (Bug::TakesTermOfSnapshot, "install"),
+    (Bug::ReadsUnconfirmed, "read reread"),
+    (Bug::ForgetsPromise, "promise"),
+];
 
-        let planted = model(scenario, bug.expect("the bug exists"));
-        if !fails(planted, &Vec::from_iter(property_names())) {
-            harmless.push(format!("{} {}", row[0], row[9]));
+#[test]
+fn a_bug_does_harm_in_each_default_scenario() {
+    let mut harmless = Vec::new();
+    for scenario in SCENARIOS {
+        let row = HARMFUL.iter().find(|(_, names)| names.split(' ').any(|it| it == scenario.name));
+        let (bug, _) = row.unwrap_or_else(|| panic!("add {} to HARMFUL", scenario.name));
+
+        if !fails(model(scenario, *bug), &Vec::from_iter(property_names())) {
+            harmless.push(format!("{} {bug:?}", scenario.name));
         }
     }
     assert!(harmless.is_empty(), "{harmless:#?}");
