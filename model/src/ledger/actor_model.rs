@@ -131,7 +131,7 @@ impl ActorResults {
         }
 
         format!(
-            "The default check covers a part, with {} combinations of servers.",
+            "Of this, the default check repeats {} combinations of servers.",
             grouped(holding.iter().map(|it| it.states).sum())
         )
     }

@@ -8,7 +8,7 @@ Each link leads to a model, with its claims. The other counts on this page leave
 
 | decision | bounds | mutants |
 |---|---|--:|
-| [Admission](impl/src/peers/admission/model/scenarios.rs): which peer may use a node id | 3 founders, and a new server, a twin or both. Up to 4 events in any order, such as an election, a crash, a copy or an emptied disk | 13 |
+| [Admission](impl/src/peers/admission/model/link.rs): which peer may use a node id | 3 founders, and a new server, a twin or both. Up to 4 events in any order, such as an election, a crash, a copy or an emptied disk | 13 |
 | [Snapshots](impl/src/driver/snapshots/model/claims.rs): when to take, send or replace one, and when to cut the log | Up to 3 running nodes of up to 5 voters. Logs begin with up to 4 entries. Up to 3 faults | 6 |
 | [The promise across restarts](impl/src/peers/promise/model.rs), on which leases rest | A leader and a follower. 3 restarts, each with one of 2 timeouts, and with or without leases. 2 restarts if letters replace the handshake | 5 |
 | [The comparison of the replicas](impl/src/machine/comparison/model.rs): which copies serve | 3 voters, of which one may be down. 2 writes, elections or crashes, and any number of rounds. 1 if equal values have different digests. Apart from that, one node with any number of kills and failed exports | 9 |

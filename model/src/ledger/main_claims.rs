@@ -58,7 +58,7 @@ const ANY_NETWORK: &str = "
 ### Any network
 
 The network delays, reorders, repeats and loses any number of messages, any server campaigns, and any server crashes any number of times.
-But n0 already leads term 1, and no client sends a command. Servers forget old times, which can hide a bug. Clocks stop after one election timeout, so **a server that restarts after their first tick never votes again**.
+But n0 already leads term 1, and no client sends a command. Servers forget old times, which can hide a bug. Where there are clocks, they stop after one election timeout, so **a server that restarts after their first tick never votes again**.
 
 `.ci/long actor-any-network` repeats [these searches](model/actors/README.md#any-network). Further ones add one feature each, such as snapshots or a command. None has five servers or a read by Read-Index.
 Five servers meet each change of voters only with [one message in flight](model/actors/README.md#every-change-of-voters-within-bounds).
@@ -103,12 +103,12 @@ The *widest bounds* come from different searches: one may have five servers, and
         let lines = [
             format!("**{topic}** ({claim}). {}{exception}\n", claim.entry().sentence),
             format!(
-                "- **The code, on [any network](#any-network):** {bounds}. {}",
+                "- **The code, on [any network](#any-network):** It holds for {bounds}. {}",
                 actors.symbolic(claim.name())
             ),
             format!("- **The algorithm:** {}", proved(claim, scope)),
             format!("- Actor model, with few messages: {}", actors.with_bounds(claim.name())),
-            format!("- The same with `--deep`: {}", deep.sentences(claim.name())),
+            format!("- With two messages (`--deep`): {}", deep.sentences(claim.name())),
             format!("- Larger checker: {}", checked(claim, results)),
             format!("- Watch a bug break it: `{command}`"),
         ];
@@ -132,7 +132,7 @@ fn checked(claim: Claim, results: &ResultFile) -> String {
         "All pass a second search, with fewer guesses.".to_owned()
     } else {
         format!(
-            "A second search with fewer guesses passes in {with_fewer_guesses}, and is cut off in the rest."
+            "A second search with fewer guesses passes in {with_fewer_guesses}, and stops at a limit in the rest."
         )
     };
 
@@ -144,7 +144,7 @@ fn checked(claim: Claim, results: &ResultFile) -> String {
 
 fn proved(claim: Claim, scope: &str) -> String {
     match PROVED.iter().find(|it| it.claim == claim) {
-        Some(it) => format!("proved for any number of servers, {scope} ({}).", it.tools),
-        None => "not proved.".to_owned(),
+        Some(it) => format!("It is proved for any number of servers, {scope} ({}).", it.tools),
+        None => "It is not proved.".to_owned(),
     }
 }

@@ -1,9 +1,8 @@
 //! Says which claims the proof in `spec/proof` covers, and what is left to the checks.
 
-use std::fmt::Write;
-
 use quorate_spec::property::Claim;
 use quorate_testbed::rules::mutants::Mutation;
+use quorate_testbed::server::narrate::joined;
 
 use crate::ledger::unrefined::breaks_refines;
 
@@ -85,7 +84,8 @@ pub fn sentence(claim: Claim) -> String {
 /// The section of `CLAIMS.md`.
 pub(super) fn section() -> String {
     let broken = Mutation::ALL.iter().filter(|it| breaks_refines(**it) == Some(true)).count();
-    let mut text = format!(
+    let proved = joined(PROVED.iter().map(|it| it.claim.name()), ", ");
+    let text = format!(
         "
 ## What is proved, and what is checked
 
@@ -96,23 +96,10 @@ servers, terms, entries, membership changes, restarts and transfers. You can [ch
 Refines can fail: at least {broken} mutants of other safety claims break it too.
 The counterexamples of [some others](model/src/ledger/unrefined.rs) have only steps that the proof allows.
 
-The table has the proved claims. All other claims are only checked within bounds. {WEAKER}
-
-| claim | theorem | checked by | what remains open |
-|---|---|---|---|
+These claims are proved: {proved}. `quorate-model claims NAME` names each theorem, and says what it leaves open.
+All other claims are only checked within bounds. {WEAKER} So is this part of LinearizableRead: a read sees only committed entries.
 ",
     );
-
-    for group in PROVED.chunk_by(|a, b| a.neither == b.neither) {
-        let claims: Vec<_> = group.iter().map(|it| it.claim.name()).collect();
-        let mut theorems: Vec<_> = group.iter().map(|it| it.theorem).collect();
-        theorems.dedup();
-        let claims = claims.join(", ");
-        let theorems = theorems.join(", ");
-        let Proved { tools, neither, .. } = group[0];
-        // Writing into a String cannot fail.
-        let _ = writeln!(text, "| {claims} | {theorems} | {tools} | {neither} |");
-    }
     text + LEFT_TO_TRUST
 }
 
