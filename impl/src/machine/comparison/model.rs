@@ -462,6 +462,7 @@ fn only_equal_states_go_on_serving_and_no_healthy_node_is_accused() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
 fn only_the_values_confirm_a_suspicion() {
     holds(TWO_ENCODINGS);
     holds(NEWER_PROGRAM);
