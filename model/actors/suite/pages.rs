@@ -252,7 +252,7 @@ fn a_foreign_address_gets_a_command_that_opens_it() {
         (actors_path(), "elect --crashes 2"),
         (actors_path(), "elect --deep"),
         (actors_path(), "elect VotesTwice Refines --terms 3"),
-        (actors_path(), "--trace tests/fixtures/walk.json"),
+        (actors_path(), "--trace fixtures/walk.json"),
         (actors_path(), "race3 VotesTwice ElectionSafety --seed 2"),
         (phantom_path(), ""),
     ] {
@@ -281,7 +281,7 @@ fn the_text_of_a_foreign_address_never_reaches_a_command() {
 #[test]
 fn a_search_and_its_saved_run_open_the_same_addresses() {
     let searched = Explorer::open(actors_path(), "elect VotesTwice ElectionSafety");
-    let saved = Explorer::open(actors_path(), "--trace tests/fixtures/double-vote.json");
+    let saved = Explorer::open(actors_path(), "--trace fixtures/double-vote.json");
     for goal in ["RivalInLeadersTerm", "Refines"] {
         let view = searched.view(&searched.goal(goal));
         let link = text(&view["rows"].as_array().expect(goal).last().expect(goal)["address"]);

@@ -81,7 +81,7 @@ impl Drop for Explorer {
 
 #[test]
 fn a_saved_run_opens_in_the_explorer_at_its_last_step() {
-    let explorer = Explorer::open("--trace tests/fixtures/double-vote.json");
+    let explorer = Explorer::open("--trace fixtures/double-vote.json");
     assert!(explorer.said.contains("This run violates ElectionSafety"), "{}", explorer.said);
     assert_eq!(explorer.view()["selected"], 14);
     assert!(explorer.picture().contains("n0 and n1 both lead term 1"));

@@ -180,7 +180,7 @@ fn flags_that_cannot_be_obeyed_are_refused_before_the_search() {
         ("explore --export run.json", "Leave out `explore`"),
         ("--export --json", "--export needs the name of a file"),
         ("--export missing/run.json", "in a folder that exists"),
-        ("--export tests", "in a folder that exists"),
+        ("--export fixtures", "in a folder that exists"),
         ("--export run.itf.json", "only quorate-model writes ITF"),
     ] {
         assert_refused(arguments, SAMPLE, why);
