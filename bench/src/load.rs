@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::latencies::Latencies;
-use crate::{Failure, machine};
+use crate::{Failure, kernel, machine};
 
 /// The command of a write.
 pub const COMMAND: &[u8] = &[7; 256];
@@ -30,6 +30,8 @@ pub struct Load {
     pub processor: Duration,
     /// Syncs of the leader's log per operation.
     pub syncs: f64,
+    /// Context switches per operation, over all nodes and clients.
+    pub context_switches: f64,
 }
 
 /// Lets this many copies of the client work for this long. `syncs` counts the syncs of the leader's log.
@@ -41,6 +43,8 @@ pub async fn measure(
 ) -> Result<Load, Failure> {
     let synced = syncs();
     let used_before = machine::processor_time();
+    let switches = || kernel::context_switches(std::process::id());
+    let switched = switches();
     let begun = Instant::now();
 
     let running: Vec<_> =
@@ -58,6 +62,7 @@ pub async fn measure(
         took,
         processor: used.div_f64(count),
         syncs: (syncs() - synced) as f64 / count,
+        context_switches: switches().saturating_sub(switched) as f64 / count,
     })
 }
 

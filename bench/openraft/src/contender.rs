@@ -1,24 +1,17 @@
 //! The interface that every measured cluster implements, so that the same clients can measure all
 //! of them.
 
+use serde::{Deserialize, Serialize};
+
 use crate::Failure;
 
 /// An operation that a client can request.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Operation {
     /// A command. The response arrives once a quorum has it on disk and the leader has applied it.
     Proposal,
     /// A linearizable read that does not depend on clocks: the leader asks a quorum first.
     Read,
-}
-
-impl Operation {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Operation::Proposal => "proposals",
-            Operation::Read => "linearizable reads",
-        }
-    }
 }
 
 /// A running cluster of three nodes.

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use quorate::{Builder, Handle, Limits, ReadLevel};
+use quorate_bench::cluster::Cluster;
 
 use crate::Failure;
-use crate::cluster::Cluster;
 use crate::contender::{Contender, Operation};
 
 /// A cluster and its leader.

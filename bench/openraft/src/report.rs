@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use quorate_bench::load::Load;
 use quorate_bench::median;
 
 use crate::contender::Operation;
+use crate::load::{Round, Task};
 use crate::machine::Limit;
 
 /// The results of one cluster for one line, from all rounds.
 pub(crate) struct Side {
-    pub(crate) name: &'static str,
-    pub(crate) rounds: Vec<Load>,
+    name: String,
+    rounds: Vec<Round>,
+    system_calls: Option<f64>,
 }
 
 /// One operation and number of clients. Quorate's side comes first.
@@ -32,17 +33,25 @@ pub(crate) struct Report {
 }
 
 impl Side {
+    pub(crate) fn new(name: &str) -> Side {
+        Side { name: name.to_owned(), rounds: Vec::new(), system_calls: None }
+    }
+
+    pub(crate) fn add(&mut self, task: Task, round: Round) {
+        if task.counts_calls {
+            self.system_calls = round.system_calls;
+        } else {
+            self.rounds.push(round);
+        }
+    }
+
     /// The median over the rounds. A single round may be slow because of another program.
-    fn median(&self, of: impl Fn(&Load) -> f64) -> f64 {
+    fn median(&self, of: impl Fn(&Round) -> f64) -> f64 {
         median(self.rounds.iter().map(of).collect())
     }
 
     fn rate(&self) -> f64 {
-        self.median(|round| round.rate)
-    }
-
-    fn at(&self, share: f64) -> f64 {
-        self.median(|round| micros(round.took.at(share)))
+        self.median(|round| round.per_second)
     }
 }
 
@@ -51,7 +60,7 @@ impl Line {
     /// rounds.
     fn ratio(&self, side: usize) -> f64 {
         let pairs = self.sides[0].rounds.iter().zip(&self.sides[side].rounds);
-        median(pairs.map(|(ours, other)| ours.rate / other.rate).collect())
+        median(pairs.map(|(ours, other)| ours.per_second / other.per_second).collect())
     }
 }
 
@@ -63,26 +72,40 @@ impl Report {
         }
 
         println!(
-            "{:<19} {:>7}  {:<22} {:>9} {:>9} {:>9} {:>8} {:>7} {:>6}",
-            "", "clients", "", "a second", "p50 us", "p99 us", "CPU us", "fsyncs", "ratio"
+            "{:<6} {:>7}  {:<22} {:>9} {:>9} {:>9} {:>8} {:>7} {:>8} {:>7} {:>6}",
+            "",
+            "clients",
+            "",
+            "a second",
+            "p50 us",
+            "p99 us",
+            "CPU us",
+            "fsyncs",
+            "switches",
+            "calls",
+            "ratio"
         );
         for line in &self.lines {
             for (number, side) in line.sides.iter().enumerate() {
                 let (operation, clients) = match number {
-                    0 => (line.operation.name(), line.clients.to_string()),
+                    0 => (name(line.operation), line.clients.to_string()),
                     _ => ("", String::new()),
                 };
                 let syncs = match line.operation {
-                    Operation::Proposal => format!("{:.3}", side.median(|round| round.syncs)),
+                    Operation::Proposal => {
+                        format!("{:.3}", side.median(|round| round.leader_syncs))
+                    }
                     Operation::Read => "-".to_owned(),
                 };
+                let calls = side.system_calls.map_or("-".to_owned(), |it| format!("{it:.2}"));
                 println!(
-                    "{operation:<19} {clients:>7}  {:<22} {:>9.0} {:>9.0} {:>9.0} {:>8.1} {syncs:>7} {:>6.2}",
+                    "{operation:<6} {clients:>7}  {:<22} {:>9.0} {:>9.0} {:>9.0} {:>8.1} {syncs:>7} {:>8.2} {calls:>7} {:>6.2}",
                     side.name,
                     side.rate(),
-                    side.at(0.50),
-                    side.at(0.99),
+                    side.median(|round| micros(round.p50)),
+                    side.median(|round| micros(round.p99)),
                     side.median(|round| micros(round.processor)),
+                    side.median(|round| round.context_switches),
                     line.ratio(number)
                 );
             }
@@ -92,7 +115,10 @@ impl Report {
         println!(
             "ratio: operations of quorate for one of this, the median of the rounds side by side"
         );
-        println!("CPU: three nodes and their clients, for one operation; fsyncs: the leader's");
+        println!(
+            "CPU, context switches and system calls: three nodes and their clients, for one operation"
+        );
+        println!("fsyncs: the leader's; calls: only if `perf` may count them");
         println!(
             "the machine's limit, before and after: {:.0} and {:.0} fdatasyncs/s of 256 bytes in \
              place; {:.0} and {:.0} us for a round trip with two syncs at a time",
@@ -108,16 +134,18 @@ impl Report {
         let lines = self.lines.iter().flat_map(|line| {
             line.sides.iter().enumerate().map(|(number, side)| {
                 serde_json::json!({
-                    "operation": line.operation.name(),
+                    "operation": name(line.operation),
                     "clients": line.clients,
                     "of": side.name,
                     "per_second": side.rate(),
                     "per_second_of_rounds":
-                        side.rounds.iter().map(|round| round.rate).collect::<Vec<_>>(),
-                    "p50_us": side.at(0.50),
-                    "p99_us": side.at(0.99),
+                        side.rounds.iter().map(|round| round.per_second).collect::<Vec<_>>(),
+                    "p50_us": side.median(|round| micros(round.p50)),
+                    "p99_us": side.median(|round| micros(round.p99)),
                     "cpu_us": side.median(|round| micros(round.processor)),
-                    "leader_fsyncs": side.median(|round| round.syncs),
+                    "leader_fsyncs": side.median(|round| round.leader_syncs),
+                    "context_switches": side.median(|round| round.context_switches),
+                    "system_calls": side.system_calls,
                     "quorate_for_one": line.ratio(number),
                 })
             })
@@ -130,6 +158,13 @@ impl Report {
             "load_average": self.load,
             "peak_bytes": self.peak,
         })
+    }
+}
+
+pub(crate) fn name(operation: Operation) -> &'static str {
+    match operation {
+        Operation::Proposal => "writes",
+        Operation::Read => "reads",
     }
 }
 

@@ -14,6 +14,7 @@ use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader, RaftSnapshot
 
 use super::Types;
 use crate::wal::{self, Wal};
+use quorate_bench::cluster::RING;
 
 /// A log. Clones share the same log.
 #[derive(Clone)]
@@ -125,14 +126,14 @@ impl RaftStateMachine<Types> for Machine {
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        self.ring.resize(crate::cluster::RING, Vec::new());
+        self.ring.resize(RING, Vec::new());
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             self.applied = Some(entry.log_id);
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(command) => {
-                    self.ring[entry.log_id.index() as usize % crate::cluster::RING] = command.0;
+                    self.ring[entry.log_id.index() as usize % RING] = command.0;
                 }
                 EntryPayload::Membership(membership) => {
                     self.membership =

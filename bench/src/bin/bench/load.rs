@@ -62,6 +62,7 @@ pub(crate) struct Measured {
     pub(crate) processor: Duration,
     /// Syncs of the leader's log per operation.
     pub(crate) syncs: f64,
+    pub(crate) context_switches: f64,
 }
 
 /// Runs this many clients for this long.
@@ -73,7 +74,9 @@ pub(crate) async fn measure(
     span: Duration,
 ) -> Result<Measured, Failure> {
     let client = Repeating { leader: cluster.handle(leader)?, kind };
-    let Load { rate, took, processor, syncs } =
+    let Load { rate, took, processor, syncs, context_switches } =
         load::measure(client, clients, span, || cluster.syncs(leader)).await?;
-    Ok(Measured { kind, clients, rate, p50: took.at(0.50), p99: took.at(0.99), processor, syncs })
+    let p50 = took.at(0.50);
+    let p99 = took.at(0.99);
+    Ok(Measured { kind, clients, rate, p50, p99, processor, syncs, context_switches })
 }

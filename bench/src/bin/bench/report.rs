@@ -28,8 +28,8 @@ impl Report {
         }
 
         println!(
-            "{:<17} {:>7} {:>11} {:>10} {:>10} {:>10} {:>8}",
-            "", "clients", "a second", "p50 us", "p99 us", "CPU us", "fsyncs"
+            "{:<17} {:>7} {:>11} {:>10} {:>10} {:>10} {:>8} {:>8}",
+            "", "clients", "a second", "p50 us", "p99 us", "CPU us", "fsyncs", "switches"
         );
         for line in &self.all {
             let syncs = match line.kind {
@@ -37,19 +37,20 @@ impl Report {
                 Kind::LeaseRead | Kind::ReadIndex => "-".to_owned(),
             };
             println!(
-                "{:<17} {:>7} {:>11.0} {:>10.1} {:>10.1} {:>10.2} {syncs:>8}",
+                "{:<17} {:>7} {:>11.0} {:>10.1} {:>10.1} {:>10.2} {syncs:>8} {:>8.2}",
                 line.kind.name(),
                 line.clients,
                 line.rate,
                 micros(line.p50),
                 micros(line.p99),
                 micros(line.processor),
+                line.context_switches,
             );
         }
 
         let [before, after] = self.limits;
         println!(
-            "CPU: time per operation, on all three nodes and their clients; fsyncs: per \
+            "CPU time and context switches: per operation, on all three nodes and their clients; fsyncs: per \
              operation, on the leader"
         );
         println!(
@@ -82,6 +83,7 @@ impl Report {
                 "p99_us": micros(line.p99),
                 "cpu_us": micros(line.processor),
                 "leader_fsyncs": line.syncs,
+                "context_switches": line.context_switches,
             })
         });
         serde_json::json!({
