@@ -104,6 +104,14 @@ pub(crate) trait DiskFile: Send + Sync + 'static {
 
     /// Turns off read-ahead, because large reads delay a sync of the log.
     fn stop_reading_ahead(&self) {}
+
+    /// A further handle of this file, whose writes bypass the page cache. `None` if the system has no such writes.
+    fn reopen_past_cache(&self) -> Option<Self>
+    where
+        Self: Sized,
+    {
+        None
+    }
 }
 
 /// A folder in the file system.
@@ -250,5 +258,15 @@ impl DiskFile for File {
     fn stop_reading_ahead(&self) {
         // An error concerns only the speed.
         let _ = rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::Random);
+    }
+
+    #[cfg(target_os = "linux")]
+    fn reopen_past_cache(&self) -> Option<File> {
+        use rustix::fs::{Mode, OFlags};
+
+        // The file's own name may lead to another file by now.
+        let same = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(self));
+        let flags = OFlags::WRONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+        rustix::fs::open(same, flags, Mode::empty()).ok().map(File::from)
     }
 }

@@ -17,6 +17,7 @@
 
 pub(crate) mod background_reads;
 pub(crate) mod device;
+mod direct_writes;
 mod directory;
 mod durable_marker;
 mod error;
@@ -86,8 +87,8 @@ pub struct DiskOptions {
     /// all first members have confirmed each other. With any other transport, create the directory with
     /// [`Builder::create_directory`](crate::Builder::create_directory).
     pub configuration: Configuration,
-    /// The latest entries stay in memory up to this many bytes. Entries that are not durable yet
-    /// always stay.
+    /// The latest entries stay in memory up to this many bytes, while a peer or the state machine lacks them.
+    /// Entries that are not durable yet always stay.
     pub recent_bytes: usize,
 }
 

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use quorate_sync::{RecordPlace, RecordPlaces};
 
 use crate::disk::device::{DiskFile, DiskFolder};
+use crate::disk::direct_writes::DirectWrites;
 use crate::disk::format::{Format, HEADER, RecordBody, RecordHeader};
 use crate::disk::zeroed_spare::ZeroedSpare;
 use crate::runtime::lock::{PlainLock, lock};
@@ -70,6 +71,7 @@ pub(super) struct LogEnd<D: DiskFolder> {
     pub(super) places: Arc<RecordPlaces<D::File>>,
     /// The last segment. None before the first group.
     pub(super) file: Option<Arc<D::File>>,
+    direct: DirectWrites<D>,
     pub(super) place: RecordPlace,
     /// The length of the file. No valid record comes after `place`.
     pub(super) length: u64,
@@ -105,6 +107,7 @@ impl<D: DiskFolder> LogEnd<D> {
         let end = LogEnd {
             disk,
             places: Arc::new(places),
+            direct: DirectWrites::to(file.as_deref()),
             file,
             place: last.unwrap_or_default(),
             length,
@@ -162,7 +165,7 @@ impl<D: DiskFolder> LogEnd<D> {
         // The file without a name must never become a spare.
         self.places.add(segment, Arc::clone(&copy));
         if segment == self.place.segment {
-            self.file = Some(copy);
+            self.continue_in(copy);
             self.length = end;
         }
         self.disk.sync_names()
@@ -191,7 +194,7 @@ impl<D: DiskFolder> LogEnd<D> {
         let end = u64::from(place.offset) + group.len() as u64;
         self.give_up_spares_if_short(end)?;
 
-        file.write_at(u64::from(place.offset), group)?;
+        self.direct.write_at(&file, u64::from(place.offset), group)?;
         if end > self.length {
             self.length = end;
             let zeros = ZEROS.min(D::SEGMENT);
@@ -231,8 +234,13 @@ impl<D: DiskFolder> LogEnd<D> {
         self.is_abandoned = false;
         self.places.add(segment, Arc::clone(&file));
         self.length = file.length()?;
-        self.file = Some(Arc::clone(&file));
+        self.continue_in(Arc::clone(&file));
         Ok(file)
+    }
+
+    fn continue_in(&mut self, file: Arc<D::File>) {
+        self.direct = DirectWrites::to(Some(&*file));
+        self.file = Some(file);
     }
 
     /// Removes the spares if the disk needs their room. The last segment is about to be written up to `end`.
