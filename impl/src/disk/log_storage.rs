@@ -318,6 +318,10 @@ impl<D: DiskFolder> Storage for LogStorage<D> {
         Box::pin(self.reading.clone().records(stretch))
     }
 
+    fn passed_on(&mut self, last: Index) {
+        self.recent.passed_on = last;
+    }
+
     async fn close(self) {
         let LogStorage { jobs, states, reading, files, mut idle, mut progress, .. } = self;
         jobs.close();

@@ -50,7 +50,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
-use quorate_spec::{Configuration, Durable, EntryId, NodeId, Persist};
+use quorate_spec::{Configuration, Durable, EntryId, Index, NodeId, Persist};
 use tokio::sync::watch;
 use tracing::{info, info_span};
 
@@ -273,6 +273,10 @@ impl Storage for DiskStorage {
 
     fn fetch(&self, stretch: Stretch) -> FetchFuture {
         self.log.fetch(stretch)
+    }
+
+    fn passed_on(&mut self, last: Index) {
+        self.log.passed_on(last);
     }
 
     fn syncs(&self) -> Syncs {

@@ -18,14 +18,20 @@ pub(super) struct RecentEntries {
     records: VecDeque<(WriteId, Record)>,
     bytes: usize,
     limit: usize,
+    /// See [`Storage::passed_on`](crate::storage::Storage::passed_on).
+    pub(super) passed_on: Index,
 }
+
+/// So many bytes stay although they were passed on, because a new leader's peers may lag a little. More would make
+/// each new entry slower, because its memory would not be in the processor's cache.
+const MARGIN: usize = 1 << 20;
 
 /// More records than this are freed on another thread.
 const MANY: usize = 1024;
 
 impl RecentEntries {
     pub(super) fn new(limit: usize) -> RecentEntries {
-        RecentEntries { records: VecDeque::new(), bytes: 0, limit }
+        RecentEntries { records: VecDeque::new(), bytes: 0, limit, passed_on: Index::ZERO }
     }
 
     /// Adds the next record while the log is being recovered.
@@ -77,15 +83,20 @@ impl RecentEntries {
         }
     }
 
-    /// Removes the oldest durable records until the rest fits the limit.
+    /// Removes the oldest durable records until the rest fits the limit, or the margin if they were passed on.
     fn shrink(&mut self, persisted: WriteId) {
-        while self.bytes > self.limit
-            && let Some((id, first)) = self.records.front()
+        while let Some((id, first)) = self.records.front()
             && *id <= persisted
+            && self.bytes > self.limit_before(first.id.index)
         {
             self.bytes -= weight(first.len());
             self.records.pop_front();
         }
+    }
+
+    /// The record at this index leaves once the cache has more bytes than this.
+    fn limit_before(&self, index: Index) -> usize {
+        if index <= self.passed_on { self.limit.min(MARGIN) } else { self.limit }
     }
 
     /// The record at this index, if it is cached.
@@ -136,6 +147,23 @@ mod tests {
         append(&mut recent, 4, 6, 1, 3);
         assert_eq!(held(&recent), [(3, 6), (4, 7)]);
         assert_eq!(recent.bytes, 200);
+    }
+
+    #[test]
+    fn entries_that_were_passed_on_leave_a_margin_and_the_others_stay() {
+        let (mut recent, margin) = (RecentEntries::new(64 << 20), MARGIN as u64 / 100);
+        let first = |recent: &RecentEntries| recent.records[0].1.id.index.0;
+        append(&mut recent, 1, 0, 3 * margin, 0);
+        recent.passed_on = Index(100);
+        append(&mut recent, 2, 3 * margin, 1, 0);
+        assert_eq!(first(&recent), 1, "they are not durable yet");
+
+        append(&mut recent, 3, 3 * margin + 1, 1, 1);
+        assert_eq!(first(&recent), 101, "a peer lacks the others");
+
+        recent.passed_on = Index(3 * margin);
+        append(&mut recent, 4, 3 * margin + 2, 1, 3);
+        assert_eq!(recent.records.len() as u64, margin);
     }
 
     #[test]

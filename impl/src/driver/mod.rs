@@ -51,7 +51,7 @@ use crate::driver::stuck::StuckWatch;
 use crate::driver::upkeep::Upkeep;
 use crate::driver::verifier::Verifier;
 use crate::machine::apply::ApplyQueue;
-use crate::machine::pending::Proposal;
+use crate::machine::pending::{Answers, Proposal};
 use crate::machine::snapshots::{SnapshotResult, TakenSnapshot};
 use crate::runtime::clock::{Clock, until};
 use crate::runtime::host::{NodeHost, Process};
@@ -106,6 +106,8 @@ pub(crate) struct Inputs {
     /// The peers whose process the transport believes to be gone.
     pub(crate) lost_peers: broadcast::Receiver<NodeId>,
     pub(crate) proposals: mpsc::Receiver<Proposal>,
+    /// The limits on waiting proposals bound this queue.
+    pub(crate) answers: mpsc::UnboundedReceiver<Answers>,
     pub(crate) readers: mpsc::Receiver<WaitingReader>,
     /// Snapshots taken by the local state machine.
     pub(crate) snapshots: mpsc::Receiver<SnapshotResult>,
@@ -145,7 +147,7 @@ enum DriverEvent {
     Packet(Packet),
     PeerLost(NodeId),
     Proposals,
-    Answered,
+    Answers(Answers),
     Reads,
     Snapshot(TakenSnapshot),
     Fetched(Fetched),
@@ -206,7 +208,7 @@ impl<H: NodeHost> Driver<H> {
     /// events get a turn.
     async fn next_event(&mut self, ticked: bool, mut timer: Pin<&mut Sleep>) -> DriverEvent {
         let now = self.clock.now();
-        let held_until = self.clients.hold.end(self.inputs.proposals.len(), now);
+        let held_until = self.clients.gathering.held_until(self.inputs.proposals.len(), now);
         let deadline = self.next_deadline(now);
         let deadline = held_until.map_or(deadline, |end| end.min(deadline));
         self.report_wait(now, deadline);
@@ -216,7 +218,6 @@ impl<H: NodeHost> Driver<H> {
         let is_overdue = sleep.is_zero() && !ticked;
 
         let takes_proposals = self.has_room_for_proposals() && held_until.is_none();
-        let awaited = self.clients.hold.awaited();
         let takes_snapshot = !self.snapshots.is_writing();
         let most_proposals = self.upkeep.proposals_per_write(&self.limits);
         let most_reads = self.limits.waiting_reads.max(1);
@@ -238,7 +239,7 @@ impl<H: NodeHost> Driver<H> {
             Some(packet) = inputs.packets.recv() => DriverEvent::Packet(packet),
             // Must come after the packets: a lost leader's last request would renew the promise.
             Ok(peer) = inputs.lost_peers.recv() => DriverEvent::PeerLost(peer),
-            Some(()) = self.delivery.answered(awaited) => DriverEvent::Answered,
+            Some(answers) = inputs.answers.recv() => DriverEvent::Answers(answers),
             1.. = inputs.proposals.recv_many(&mut inputs.taken_proposals, most_proposals),
                 if takes_proposals => DriverEvent::Proposals,
             1.. = inputs.readers.recv_many(&mut inputs.taken_reads, most_reads) => DriverEvent::Reads,
@@ -257,8 +258,8 @@ impl<H: NodeHost> Driver<H> {
             DriverEvent::Packet(packet) => self.receive(packet),
             DriverEvent::PeerLost(peer) => self.peer_lost(peer),
             DriverEvent::Proposals => self.propose(),
-            DriverEvent::Answered => {
-                self.clients.hold.answered(self.clock.now());
+            DriverEvent::Answers(answers) => {
+                self.answer(answers);
                 Ok(())
             }
             // `after_event` starts the reads.
@@ -280,7 +281,7 @@ impl<H: NodeHost> Driver<H> {
         self.poll_snapshots()?;
 
         if !self.node.is_leader() {
-            self.clients.hold.forget();
+            self.clients.gathering.forget();
         }
         if self.stuck.is_handover_due(&self.node, &self.observer) {
             self.hand_over("its state machine is stuck")?;

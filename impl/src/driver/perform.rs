@@ -127,8 +127,15 @@ impl<H: NodeHost> Driver<H> {
         }
 
         self.upkeep.kept_log.logged(&records);
+        self.storage.passed_on(self.passed_on());
         self.storage.submit(persist, records);
         Ok(None)
+    }
+
+    /// The last entry that neither the state machine nor a peer still needs from this node.
+    fn passed_on(&self) -> Index {
+        let peers = self.node.leadership().into_iter().flat_map(|it| it.peers.values());
+        peers.map(|peer| peer.match_index).fold(self.delivery.delivered(), Index::min)
     }
 
     /// Submits a leader's snapshot up to `last`, and then the write that installs it.

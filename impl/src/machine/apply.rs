@@ -15,7 +15,7 @@ use crate::machine::comparison::replay::LoggedDigest;
 use crate::machine::comparison::standing::StandingEvent;
 use crate::machine::export::{ExportJob, Exporter};
 use crate::machine::outcomes::RecentOutcomes;
-use crate::machine::pending::{PendingProposals, ProposalAnswer};
+use crate::machine::pending::{Answers, PendingProposals, ProposalAnswer};
 use crate::machine::schedule::SnapshotSchedule;
 use crate::machine::sessions::Sessions;
 use crate::machine::snapshots::{SnapshotResult, Snapshots};
@@ -64,8 +64,6 @@ pub(crate) struct ApplyQueue {
     queue: mpsc::Sender<MachineWork>,
     failure: MachineFailure,
     pub(crate) odd_copy: OddCopy,
-    /// The clients of all entries up to this one have their answers.
-    answered: watch::Sender<Index>,
     delivered: Index,
     commit_index: Index,
     /// A snapshot to restore before any later entry.
@@ -91,7 +89,6 @@ impl ApplyQueue {
             odd_copy: OddCopy { standing: Arc::default(), exporter: Exporter::new(&queue) },
             queue,
             failure: MachineFailure::default(),
-            answered: watch::Sender::new(from),
             delivered: from,
             commit_index: from,
             restore: None,
@@ -134,6 +131,11 @@ impl ApplyQueue {
         }
     }
 
+    /// The last entry that the machine has got.
+    pub(crate) fn delivered(&self) -> Index {
+        self.delivered
+    }
+
     /// The last entry that the machine may get.
     fn limit(&self) -> Index {
         self.commit_index.min(self.durable.unwrap_or(self.commit_index))
@@ -162,12 +164,6 @@ impl ApplyQueue {
     pub(crate) async fn room(&self) {
         // If the machine is gone, this returns at once; `machine_gone` reports it.
         let _ = self.queue.reserve().await;
-    }
-
-    /// Waits until the clients of all entries up to `last` have their answers. Safe to cancel.
-    pub(crate) async fn answered(&self, last: Option<Index>) -> Option<()> {
-        let last = last?;
-        self.answered.subscribe().wait_for(|answered| *answered >= last).await.ok().map(drop)
     }
 
     /// Waits until the state machine's thread has ended, which happens only after an error or a
@@ -287,13 +283,19 @@ pub(crate) struct MachineParts<M> {
     pub(crate) chunks: ChunkStore,
 }
 
+/// What the state machine's thread sends to the driver.
+pub(crate) struct MachineOutputs {
+    pub(crate) snapshots: mpsc::Receiver<SnapshotResult>,
+    pub(crate) answers: mpsc::UnboundedReceiver<Answers>,
+}
+
 impl Applier {
-    /// Starts the thread. Also returns the queue to the thread, and the snapshots that the thread takes.
+    /// Starts the thread. Also returns the queue to the thread, and the queues from it.
     pub(crate) fn start(
         parts: MachineParts<impl StateMachine>,
         limits: &Limits,
         host: &impl NodeHost,
-    ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
+    ) -> (Applier, ApplyQueue, MachineOutputs) {
         let MachineParts {
             mut machine,
             last,
@@ -318,6 +320,7 @@ impl Applier {
 
         let (alive, applied) = watch::channel(last.index);
         let (taken, snapshots) = mpsc::channel(1);
+        let (answered, answers) = mpsc::unbounded_channel();
         let applier = Applier { applied, outcomes: Arc::default(), killed: Arc::default() };
 
         let has_state = is_durable || last.index > Index::ZERO;
@@ -329,7 +332,7 @@ impl Applier {
             pace: if host.calls_take_time() { Some(BatchPace::new(stalls.patience)) } else { None },
             stalls,
             outcomes: Arc::clone(&applier.outcomes),
-            answered: delivery.answered.clone(),
+            answers: answered,
             last: if has_state { Some(last) } else { None },
             resumed: last,
             can_commit: false,
@@ -353,7 +356,7 @@ impl Applier {
             let _ = failure.set(why);
             false
         });
-        (applier, delivery, snapshots)
+        (applier, delivery, MachineOutputs { snapshots, answers })
     }
 
     /// Ends the thread after its current batch.

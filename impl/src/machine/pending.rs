@@ -56,6 +56,28 @@ impl ProposalAnswer {
     }
 }
 
+/// The outcomes of one call of the state machine. Dropping this value sends them, so a node that stops loses none.
+#[derive(Debug)]
+pub(crate) struct Answers {
+    pub(super) outcomes: Vec<(ProposalAnswer, Result<Applied, ProposeError>)>,
+    /// The last entry of the call.
+    pub(crate) last: Index,
+}
+
+impl Answers {
+    pub(crate) fn len(&self) -> usize {
+        self.outcomes.len()
+    }
+}
+
+impl Drop for Answers {
+    fn drop(&mut self) {
+        for (answer, outcome) in self.outcomes.drain(..) {
+            answer.send(outcome);
+        }
+    }
+}
+
 /// A client's command, and the channel for the answer.
 #[derive(Debug)]
 pub(crate) struct Proposal {

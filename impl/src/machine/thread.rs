@@ -4,9 +4,9 @@ use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-use quorate_spec::{EntryId, Index};
+use quorate_spec::EntryId;
 use quorate_sync::{MachineProgress, Published};
-use tokio::sync::watch;
+use tokio::sync::mpsc;
 use tracing::{error, warn};
 
 use crate::machine::apply::{Committed, MachineWork};
@@ -18,6 +18,7 @@ use crate::machine::comparison::standing::StandingEvent;
 use crate::machine::durable::stub;
 use crate::machine::errors::ProposeError;
 use crate::machine::outcomes::RecentOutcomes;
+use crate::machine::pending::Answers;
 use crate::machine::schedule::{BYTES_PER_ENTRY, SnapshotSchedule};
 use crate::machine::sessions::{CommandOutcome, Sessions, command_end, comparison_in};
 use crate::machine::snapshots::Snapshots;
@@ -56,7 +57,7 @@ pub(super) struct MachineThread<M: StateMachine, H> {
     /// `None` if the machine always gets whole batches.
     pub(super) pace: Option<BatchPace>,
     pub(super) outcomes: Arc<RecentOutcomes>,
-    pub(super) answered: watch::Sender<Index>,
+    pub(super) answers: mpsc::UnboundedSender<Answers>,
     pub(super) schedule: SnapshotSchedule,
     pub(super) published: Arc<Published>,
     pub(super) host: H,
@@ -154,8 +155,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
 
         // Publish first, so that a client's next read on this node sees its command.
         self.applied(last);
-        self.answer_clients(batch, outcomes);
-        self.answered.send_replace(last.index);
+        self.answer_clients(batch, outcomes, last);
         Ok(())
     }
 
@@ -184,8 +184,9 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     }
 
     /// Also keeps the outcomes that have no client here, because this node may have forwarded their commands.
-    fn answer_clients(&self, batch: Vec<Committed>, outcomes: Vec<CommandOutcome>) {
+    fn answer_clients(&self, batch: Vec<Committed>, outcomes: Vec<CommandOutcome>, last: EntryId) {
         let commands = batch.into_iter().filter(|committed| committed.command.is_some());
+        let mut answers = Answers { outcomes: Vec::new(), last: last.index };
         let mut unclaimed = Vec::new();
         let differs = self.machine.standing.differs();
 
@@ -195,12 +196,18 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
             }
             match answer {
                 Some(answer) => {
-                    answer.send(outcome.map(|response| Applied { entry: id, response }))
+                    let outcome = outcome.map(|response| Applied { entry: id, response });
+                    answers.outcomes.push((answer, outcome));
                 }
                 None => unclaimed.push((id, outcome)),
             }
         }
         self.outcomes.add(unclaimed);
+
+        if !answers.outcomes.is_empty() {
+            // If the driver has stopped, this thread drops and thus sends the answers.
+            let _ = self.answers.send(answers);
+        }
     }
 
     /// Takes a snapshot or commits, if that is due after a batch of so many bytes.

@@ -275,8 +275,8 @@ impl Builder {
 
         let shown = MachineEnds::of(&machine.sessions, ClusterLevel::known(self.level));
         let parts = NodeParts::new(self, protocol, &machine, budget, storage, &transport);
-        let (applier, delivery, snapshots) = parts.start_machine(machine, schedule, threads);
-        let (ends, inputs) = parts.connect(&applier, shown, packets, snapshots);
+        let (applier, delivery, outputs) = parts.start_machine(machine, schedule, threads);
+        let (ends, inputs) = parts.connect(&applier, shown, packets, outputs);
         let driver = parts.into_driver(host, inputs, delivery, ends.control.downgrade());
 
         let (stops, stopped) = watch::channel(None);

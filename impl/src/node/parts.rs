@@ -23,12 +23,11 @@ use crate::driver::upkeep::kept_log::KeptLog;
 use crate::driver::verifier::Verifier;
 use crate::driver::{Driver, Inputs};
 use crate::machine::StateMachine;
-use crate::machine::apply::{Applier, ApplyQueue, MachineParts};
+use crate::machine::apply::{Applier, ApplyQueue, MachineOutputs, MachineParts};
 use crate::machine::comparison::replay::LoggedDigest;
 use crate::machine::pending::Proposer;
 use crate::machine::schedule::{LogBudget, SnapshotSchedule};
 use crate::machine::sessions::Sessions;
-use crate::machine::snapshots::SnapshotResult;
 use crate::peers::AddressBook;
 use crate::peers::promise::confirmed::ConfirmedPromises;
 use crate::peers::settings::{Settings, Timing, promise_of};
@@ -151,7 +150,7 @@ impl NodeParts {
         machine: ResumedMachine<impl StateMachine>,
         schedule: SnapshotSchedule,
         threads: &impl NodeHost,
-    ) -> (Applier, ApplyQueue, mpsc::Receiver<SnapshotResult>) {
+    ) -> (Applier, ApplyQueue, MachineOutputs) {
         let find = || LoggedDigest::find(&self.started.node, &*self.storage, machine.last.index);
         let parts = MachineParts {
             logged_digest: machine.sessions.offers_digest().then(find).flatten(),
@@ -172,7 +171,7 @@ impl NodeParts {
         applier: &Applier,
         shown: MachineEnds,
         packets: Inbox<Packet>,
-        snapshots: mpsc::Receiver<SnapshotResult>,
+        MachineOutputs { snapshots, answers }: MachineOutputs,
     ) -> (ClientEnds, Inputs) {
         let Builder { limits, clock, stamper, preferred, .. } = &self.settings;
         let (control, requests) = mpsc::channel(CONTROLS);
@@ -191,6 +190,7 @@ impl NodeParts {
             packets,
             lost_peers: self.transport.lost_peers().unwrap_or_else(|| broadcast::channel(1).1),
             proposals,
+            answers,
             readers,
             snapshots,
             taken_proposals: Vec::new(),

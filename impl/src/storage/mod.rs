@@ -87,6 +87,12 @@ pub trait Storage: Send + 'static {
     /// durable data is unreadable.
     fn fetch(&self, stretch: Stretch) -> FetchFuture;
 
+    /// A hint: the state machine has the entries up to `last`, and at a leader so have all peers. So they need not
+    /// stay in memory once they are durable. The node may still [fetch](Storage::fetch) them. The default does nothing.
+    fn passed_on(&mut self, last: Index) {
+        let _ = last;
+    }
+
     /// How often the log is synced and how long that takes, for the metrics. The default suits a
     /// storage that does not measure it.
     fn syncs(&self) -> Syncs {

@@ -22,6 +22,8 @@ pub(crate) struct Observer {
     vitals: watch::Sender<Vitals>,
     /// Writes that are not durable yet, with the time of issue.
     writes: VecDeque<(WriteId, Instant)>,
+    /// A moving mean of the time that a write needs to become durable.
+    pub(crate) usual_write: Duration,
     /// Uncommitted proposals: the last entry of each step, with the time of the step.
     proposals: VecDeque<(Index, Instant)>,
     /// The shortest interruption that counts as a pause. After this time, other nodes consider the
@@ -51,6 +53,7 @@ impl Observer {
             stalls,
             vitals: watch::Sender::new(Vitals::of(node, node.commit_index())),
             writes: VecDeque::new(),
+            usual_write: Duration(0),
             proposals: VecDeque::new(),
             pause,
             longest_pause: Duration(0),
@@ -141,7 +144,9 @@ impl Observer {
     /// Every write up to this one is durable.
     pub(crate) fn persisted(&mut self, id: WriteId, now: Instant) {
         for issued in up_to(&mut self.writes, id) {
-            self.metrics.write_seconds.observe(seconds(since(issued, now)));
+            let took = since(issued, now);
+            self.metrics.write_seconds.observe(seconds(took));
+            self.usual_write = Duration(self.usual_write.0 / 8 * 7 + took.0 / 8);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Passes the proposals and the reads of clients to the protocol, many in each step.
 
 pub(crate) mod earlier_reads;
-mod hold;
+mod gathering;
 pub(crate) mod reads;
 
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use quorate_sync::Published;
 use tokio::sync::watch;
 
 use self::earlier_reads::EarlierReadsSearch;
-use self::hold::ProposalHold;
+use self::gathering::Gathering;
 use self::reads::ReadRounds;
 use super::Driver;
 use crate::driver::errors::StopReason;
 use crate::machine::errors::ProposeError;
-use crate::machine::pending::{PendingProposals, Proposal, refuse_unfit};
+use crate::machine::pending::{Answers, PendingProposals, Proposal, refuse_unfit};
 use crate::runtime::host::NodeHost;
 use crate::storage::record::{ContentSource, Payload};
 
@@ -26,9 +26,7 @@ const GATHERING_TURNS: usize = 8;
 /// The clients that wait for the node, and what all clients see of it.
 pub(crate) struct Clients {
     pub(super) pending: PendingProposals,
-    /// Whether the last batch of proposals had only one.
-    was_lone_proposal: bool,
-    pub(super) hold: ProposalHold,
+    pub(super) gathering: Gathering,
     /// Whether the last batch of reads had only one.
     was_lone_read: bool,
     pub(super) reads: ReadRounds,
@@ -47,8 +45,7 @@ impl Clients {
     ) -> Clients {
         Clients {
             pending: PendingProposals::default(),
-            was_lone_proposal: false,
-            hold: ProposalHold::default(),
+            gathering: Gathering::default(),
             was_lone_read: false,
             reads: ReadRounds::new(run),
             earlier_reads,
@@ -83,20 +80,16 @@ impl<H: NodeHost> Driver<H> {
             && !self.snapshots.holds_log()
     }
 
-    /// Lets other clients propose first. Those that were answered together ask again together, and
-    /// one write for all of them costs less than one for each. A lone client has nobody to wait for.
+    /// Lets other clients propose first, until the expected ones have, or a turn brings no further one.
     pub(super) async fn gather_proposals(&mut self) {
         let most = self.upkeep.proposals_per_write(&self.limits);
         let taken = &mut self.inputs.taken_proposals;
 
-        let is_lone_client =
-            self.clients.was_lone_proposal && taken.len() == 1 && self.clients.pending.len() == 0;
-
-        // The state machine's thread may still be answering clients, so each turn can bring more.
         for _ in 0..GATHERING_TURNS {
-            if !is_lone_client {
-                tokio::task::yield_now().await;
+            if taken.len() == most || self.clients.gathering.is_complete(taken.len()) {
+                break;
             }
+            tokio::task::yield_now().await;
 
             let before = taken.len();
             while taken.len() < most
@@ -104,11 +97,10 @@ impl<H: NodeHost> Driver<H> {
             {
                 taken.push(proposal);
             }
-            if taken.len() == before || taken.len() == most {
+            if taken.len() == before {
                 break;
             }
         }
-        self.clients.was_lone_proposal = taken.len() == 1;
     }
 
     /// Proposes everything taken from the clients' queue as one write.
@@ -127,7 +119,8 @@ impl<H: NodeHost> Driver<H> {
 
         if self.effects.proposed.is_some() {
             let most = self.upkeep.proposals_per_write(&self.limits);
-            self.clients.hold.proposed(count, most, self.node.log().last().index, now);
+            let last = self.node.log().last().index;
+            self.clients.gathering.proposed(count, most, last, now, self.observer.usual_write);
         }
 
         // Includes waiting reads, so that their heartbeat round travels with the entries and a
@@ -153,8 +146,20 @@ impl<H: NodeHost> Driver<H> {
         }
     }
 
-    /// Answers the clients whose proposals are still in the queue of a node that stops.
+    /// Wakes the clients of applied commands. The state machine's thread would have to wake another thread for each.
+    pub(super) fn answer(&mut self, answers: Answers) {
+        let queued = self.inputs.proposals.len();
+        self.clients.gathering.answered(answers.len(), answers.last, queued, self.clock.now());
+        drop(answers);
+    }
+
+    /// Answers the clients whose proposals or outcomes are still in a queue of a node that stops.
     pub(super) fn refuse_proposals(&mut self) {
+        self.inputs.answers.close();
+        while let Ok(answers) = self.inputs.answers.try_recv() {
+            drop(answers);
+        }
+
         self.inputs.proposals.close();
         while let Ok(Proposal { answer, .. }) = self.inputs.proposals.try_recv() {
             answer.send(Err(ProposeError::Stopped));
