@@ -9,6 +9,7 @@
 )]
 
 pub mod cluster;
+pub mod kernel;
 pub mod latencies;
 pub mod load;
 pub mod machine;

@@ -12,6 +12,10 @@ mod client;
 mod cluster;
 #[allow(dead_code, reason = "`just failover` uses the rest")]
 mod etcd;
+mod figures;
+#[path = "../../bench/src/kernel.rs"]
+#[allow(unreachable_pub, unused_imports, reason = "this file belongs to another crate")]
+mod kernel;
 mod one_node;
 #[allow(dead_code, reason = "`just commands` uses the rest")]
 mod processes;
@@ -22,16 +26,13 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
-use comfy_table::{Table, presets};
-use quorate_test_support::median::median;
-use serde_json::json;
 use tokio::task::JoinSet;
 
 use self::bench_link::{BenchLink, Dialect};
 use self::client::Client;
 use self::cluster::{Cluster, Process, QUORATE, eventually, free_port, is_installed};
 use self::etcd::Etcd;
-use self::processes::processor_time;
+use self::figures::{TurnFigures, TurnMeter, print_rows, rows_in_turns};
 
 const KEYS: u64 = 10_000;
 
@@ -106,9 +107,6 @@ impl Contender {
     }
 }
 
-/// The kind of request, the server, its figures from [`turn`], and Quorate's rate and CPU time divided by this server's.
-type Row<'a> = (&'a str, &'a str, [f64; 6]);
-
 fn main() -> io::Result<()> {
     let options = CompareOptions::parse();
     let redis = if is_installed("valkey-server") { "valkey-server" } else { "redis-server" };
@@ -142,82 +140,14 @@ fn compare_three_nodes(redis: &str, options: &CompareOptions) -> io::Result<()> 
     }
     contenders.push(start_redis(redis, cluster.folder.path(), &mut running)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut rows: Vec<Row<'_>> = Vec::new();
+    let mut rows = Vec::new();
     for (kind, writes) in [("writes", true), ("reads", false)] {
-        let rounds = in_turns(kind, contenders.len(), options, |at| {
-            runtime.block_on(turn(&contenders[at], writes, options))
-        })?;
-        rows.extend(rows_of(kind, &contenders, &rounds));
+        rows.extend(rows_in_turns(kind, &contenders, options, |at, length| {
+            runtime.block_on(turn(&contenders[at], writes, options.clients, length))
+        })?);
     }
     print_rows(&rows, options);
     Ok(())
-}
-
-/// For each round, the figures of each of so many servers.
-fn in_turns(
-    kind: &str,
-    servers: usize,
-    options: &CompareOptions,
-    mut turn: impl FnMut(usize) -> io::Result<[f64; 4]>,
-) -> io::Result<Vec<Vec<[f64; 4]>>> {
-    let mut rounds = Vec::new();
-    for round in 1..=options.rounds {
-        eprintln!("{kind}: round {round} of {}", options.rounds);
-        // The previous server may still be busy, so every other round has the reverse order.
-        let mut figures = vec![[0.0; 4]; servers];
-        for at in (0..servers).map(|at| if round % 2 == 0 { servers - 1 - at } else { at }) {
-            figures[at] = turn(at)?;
-        }
-        rounds.push(figures);
-    }
-    Ok(rounds)
-}
-
-fn rows_of<'a>(
-    kind: &'a str,
-    contenders: &'a [Contender],
-    rounds: &[Vec<[f64; 4]>],
-) -> Vec<Row<'a>> {
-    let mut rows: Vec<Row<'a>> = Vec::new();
-    for (at, contender) in contenders.iter().enumerate() {
-        let [rate, p50, p99, cpu] =
-            [0, 1, 2, 3].map(|figure| median(rounds.iter().map(|it| it[at][figure]).collect()));
-        let [ratio, cpu_ratio] = [0, 3].map(|figure| {
-            median(rounds.iter().map(|round| round[0][figure] / round[at][figure]).collect())
-        });
-        rows.push((kind, &contender.name, [rate, p50, p99, cpu, ratio, cpu_ratio]));
-    }
-    rows
-}
-
-fn print_rows(rows: &[Row<'_>], options: &CompareOptions) {
-    if options.json { print_json(rows) } else { print_table(rows) }
-}
-
-fn print_json(rows: &[Row<'_>]) {
-    for (kind, server, [rate, p50, p99, cpu, ratio, cpu_ratio]) in rows {
-        let row = json!({
-            "kind": kind, "server": server, "rate": rate, "ms": {"p50": p50, "p99": p99},
-            "cpu_us": cpu, "ratio": ratio, "cpu_ratio": cpu_ratio,
-        });
-        println!("{row}");
-    }
-}
-
-fn print_table(rows: &[Row<'_>]) {
-    let mut table = Table::new();
-    let header = ["", "server", "a second", "p50 ms", "p99 ms", "CPU µs", "rate*", "CPU*"];
-    table.load_style(presets::NOTHING).set_header(header);
-    for (kind, name, figures) in rows {
-        let figures =
-            figures.iter().zip([0, 1, 1, 1, 2, 2]).map(|(it, digits)| format!("{it:.digits$}"));
-        table.add_row([kind.to_string(), name.to_string()].into_iter().chain(figures));
-    }
-    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    println!(
-        "{table}\n* Quorate's, divided by this server's in the same round\nload: {}",
-        load.trim()
-    );
 }
 
 fn spawn(
@@ -263,20 +193,20 @@ fn contender_of(etcd: &Etcd) -> io::Result<Contender> {
     Ok(Contender { name, dialect: Dialect::Etcd, port, processes: etcd.processes() })
 }
 
-/// Requests a second, the median and the 99th percentile in ms, and the servers' µs of CPU for a request.
 async fn turn(
     contender: &Contender,
     writes: bool,
-    options: &CompareOptions,
-) -> io::Result<[f64; 4]> {
+    clients: u64,
+    length: Duration,
+) -> io::Result<TurnFigures> {
     let mut links = Vec::new();
-    for _ in 0..options.clients {
+    for _ in 0..clients {
         links.push(BenchLink::open(contender.port, contender.dialect).await?);
     }
+    let meter = TurnMeter::start(&contender.processes);
     let began = Instant::now();
-    let before = processor_time(&contender.processes);
     let mut clients = JoinSet::new();
-    let end = began + options.seconds;
+    let end = began + length;
     for (mut key, mut link) in (0..).step_by(157).zip(links) {
         clients.spawn(async move {
             let (mut times, mut asked) = (Vec::new(), Instant::now());
@@ -290,10 +220,9 @@ async fn turn(
         });
     }
     let mut times = clients.join_all().await.into_iter().collect::<io::Result<Vec<_>>>()?.concat();
-    let count = times.len() as f64;
-    let elapsed = began.elapsed();
-    let spent = processor_time(&contender.processes).saturating_sub(before);
+    let requests = times.len() as f64;
+    let rate = requests / began.elapsed().as_secs_f64();
     times.sort_unstable();
     let [p50, p99] = [50, 99].map(|percent| times[times.len() * percent / 100].as_secs_f64() * 1e3);
-    Ok([count / elapsed.as_secs_f64(), p50, p99, spent.as_secs_f64() * 1e6 / count])
+    Ok(meter.finish(requests, rate, [p50, p99]))
 }

@@ -10,8 +10,9 @@ use serde_json::json;
 use crate::bench_link::Dialect;
 use crate::client::Client;
 use crate::cluster::{Cluster, is_installed};
-use crate::processes::{family, processor_time, status};
-use crate::{CompareOptions, Contender, in_turns, print_rows, rows_of, start_redis};
+use crate::figures::{ComparedRow, TurnFigures, TurnMeter, print_rows, rows_in_turns};
+use crate::processes::{family, status};
+use crate::{CompareOptions, Contender, start_redis};
 
 const CLIENTS: u64 = 50;
 const FIRST_WRITES: u64 = 1_500_000;
@@ -52,8 +53,7 @@ pub(crate) fn compare(redis: &str, options: &CompareOptions) -> io::Result<()> {
     ];
     let mut rows = Vec::new();
     for (name, pipeline, words) in workloads {
-        let rounds = NodeWorkload { name, pipeline, words }.rounds(tool, &contenders, options)?;
-        rows.extend(rows_of(name, &contenders, &rounds));
+        rows.extend(NodeWorkload { name, pipeline, words }.rows(tool, &contenders, options)?);
     }
     print_rows(&rows, options);
     for (Contender { name, .. }, bytes) in contenders.iter().zip(&growth) {
@@ -91,39 +91,38 @@ impl NodeWorkload<'_> {
     }
 
     /// The tool counts requests and not time, so a server's rates so far decide the length of its next turn.
-    fn rounds(
+    fn rows(
         &self,
         tool: &str,
         contenders: &[Contender],
         options: &CompareOptions,
-    ) -> io::Result<Vec<Vec<[f64; 4]>>> {
+    ) -> io::Result<Vec<ComparedRow>> {
         let least = 20 * CLIENTS * self.pipeline;
-        let warm_up = |contender| Ok(vec![self.turn(tool, contender, 4 * least)?[0]]);
+        let warm_up = |contender| Ok(vec![self.turn(tool, contender, 4 * least)?.rate]);
         let mut rates = contenders.iter().map(warm_up).collect::<io::Result<Vec<_>>>()?;
-        in_turns(self.name, contenders.len(), options, |at| {
-            let requests = median(rates[at].clone()) * options.seconds.as_secs_f64();
+        rows_in_turns(self.name, contenders, options, |at, length| {
+            let requests = median(rates[at].clone()) * length.as_secs_f64();
             let figures = self.turn(tool, &contenders[at], least.max(requests as u64))?;
-            rates[at].push(figures[0]);
+            rates[at].push(figures.rate);
             Ok(figures)
         })
     }
 
-    /// The same figures as [`crate::turn`] returns.
-    fn turn(&self, tool: &str, contender: &Contender, requests: u64) -> io::Result<[f64; 4]> {
+    fn turn(&self, tool: &str, contender: &Contender, requests: u64) -> io::Result<TurnFigures> {
         let port = contender.port;
         let pipeline = self.pipeline;
-        let before = processor_time(&contender.processes);
+        let meter = TurnMeter::start(&contender.processes);
         let load = format!(
             "-h 127.0.0.1 -p {port} -c {CLIENTS} -r 1000000 -n {requests} -P {pipeline} --csv"
         );
         let output = Command::new(tool).args(load.split(' ')).args(self.words).output()?;
-        let spent = processor_time(&contender.processes).saturating_sub(before);
-        let cpu = spent.as_secs_f64() * 1e6 / requests as f64;
         let text = String::from_utf8_lossy(&output.stdout);
         let cells = text.lines().last().unwrap_or_default().rsplit(',');
         let numbers: Vec<f64> = cells.map_while(|it| it.trim_matches('"').parse().ok()).collect();
         match numbers[..] {
-            [_most, p99, _p95, p50, _least, _mean, rate] => Ok([rate, p50, p99, cpu]),
+            [_most, p99, _p95, p50, _least, _mean, rate] => {
+                Ok(meter.finish(requests as f64, rate, [p50, p99]))
+            }
             _ => Err(io::Error::other(format!(
                 "{tool} has printed no latencies for {}. It needs version 6.2 or later: {}",
                 contender.name,
