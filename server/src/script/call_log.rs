@@ -208,6 +208,8 @@ impl<'a> CallLog<'a> {
         let confirmed = forecast.and_then(|it| self.confirm(it, &digest, database, may_write));
         let end = match confirmed {
             Some(reply) => Ok(reply),
+            // Only a script that compiles is stored.
+            None if is_load && known.is_some() => Ok(Vec::new()),
             None => engine.run(&run, &mut |protocol, words| {
                 self.answer(&mut database, protocol, words, may_write)
             }),

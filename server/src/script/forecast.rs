@@ -1,6 +1,6 @@
 //! Runs many scripts in one round trip to the worker, where each `redis.call` would take one.
 //!
-//! The worker gets the scripts of a group with a copy of their declared keys, and answers their calls itself.
+//! The worker gets the scripts of a group with a copy of their keys, and answers their calls itself.
 //! For each script it returns a *forecast*: the calls, the replies that it gave, and the result. The node trusts
 //! none of these replies. It executes the calls on its own data, and takes the result only if every reply is the
 //! same. Otherwise it runs the script call by call. So a wrong forecast costs only time.
@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
 use super::call_log::CallLog;
+use super::lua::Interpreter;
 use super::{CallHandler, ScriptEngine, ScriptInput};
+use crate::commands::{self, ParsedCommand};
 use crate::resp::RespVersion;
 use crate::store::excerpt::DataExcerpt;
 use crate::store::operation::{StoreOperation, Text};
@@ -22,7 +24,7 @@ const FORECAST_BYTES: usize = 32 << 10;
 const MOST_GROWTH: u64 = 4 << 20;
 
 /// What the worker needs for the forecasts of a group.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ForecastRequest<'a> {
     pub(super) excerpt: DataExcerpt,
     pub(super) level: u32,
@@ -33,15 +35,16 @@ pub(crate) struct ForecastRequest<'a> {
     pub(super) steps: Vec<(u8, ForecastStep<'a>)>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct ForecastSource<'a> {
     pub(super) digest: String,
+    /// `None` for a long script. It gets a forecast only if the worker has compiled it before.
     #[serde(borrow)]
-    pub(super) body: Text<'a>,
+    pub(super) body: Option<Text<'a>>,
     pub(super) is_read_only: bool,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) enum ForecastStep<'a> {
     /// A plain command between scripts.
     Write(#[serde(borrow)] StoreOperation<'a>),
@@ -89,11 +92,7 @@ impl JobForecasts {
 
 impl ForecastRequest<'_> {
     /// Runs the scripts in their order, and begins none after a slice of time. One that passes a limit gets `None`.
-    pub(super) fn run(
-        self,
-        engine: &mut dyn ScriptEngine,
-        slice: Duration,
-    ) -> Vec<Option<ScriptForecast>> {
+    pub(super) fn run(self, lua: &mut Interpreter, slice: Duration) -> Vec<Option<ScriptForecast>> {
         let began = Instant::now();
         let Ok(mut data) = self.excerpt.to_data() else { return Vec::new() };
         let mut log = CallLog::new(&mut data, self.level, MOST_GROWTH);
@@ -107,13 +106,18 @@ impl ForecastRequest<'_> {
                 }
                 ForecastStep::Script { source, inputs, protocol, may_write } => {
                     let ForecastSource { digest, body, is_read_only } = &self.sources[source];
-                    let script =
-                        ScriptInput { digest, source: body, inputs: Some(inputs), protocol };
+                    if body.is_none() && !lua.has_compiled(digest) {
+                        forecasts.push(None);
+                        continue;
+                    }
+
+                    let source = body.unwrap_or_default();
+                    let script = ScriptInput { digest, source, inputs: Some(inputs), protocol };
                     let may_write = may_write && !is_read_only;
                     let answer: CallHandler<'_> = &mut |protocol, words| {
                         log.answer(&mut database, protocol, words, may_write)
                     };
-                    forecasts.push(ScriptForecast::record(engine, &script, answer));
+                    forecasts.push(ScriptForecast::record(lua, &script, answer));
 
                     if began.elapsed() >= slice {
                         break;
@@ -122,6 +126,17 @@ impl ForecastRequest<'_> {
             }
         }
         forecasts
+    }
+}
+
+impl<'a> ForecastCall<'a> {
+    fn operation(&self) -> Option<StoreOperation<'a>> {
+        let words: Vec<&[u8]> = self.words.iter().map(|word| &word[..]).collect();
+        let (_, arguments) = words.split_first()?;
+        match commands::parse(commands::find(&words).ok()?, arguments) {
+            ParsedCommand::Store(operation) => Some(operation),
+            _ => None,
+        }
     }
 }
 
@@ -147,6 +162,17 @@ impl ScriptForecast {
 
         let result = end.ok().filter(|result| calls.len() + result.len() <= FORECAST_BYTES)?;
         Some(ScriptForecast { calls: calls.into(), result: result.into() })
+    }
+
+    /// The keys that the calls name.
+    pub(super) fn keys(&self) -> impl Iterator<Item = Text<'_>> {
+        let mut rest = &self.calls[..];
+        let calls = std::iter::from_fn(move || {
+            let call: ForecastCall<'_>;
+            (call, rest) = postcard::take_from_bytes(rest).ok()?;
+            Some(call)
+        });
+        calls.filter_map(|call| call.operation()?.keys()).flatten()
     }
 
     /// Makes the calls, and returns the script's result if each gets the same reply again.

@@ -10,6 +10,7 @@ use super::tests::{attempt_on, requests};
 use super::{CallHandler, ScriptEnd, ScriptEngine, ScriptInput};
 use crate::resp::RespVersion;
 use crate::store::Data;
+use crate::store::script_cache::sha1;
 
 const TERMS: AttemptTerms = AttemptTerms { time: 1_000, level: 3, is_late: false };
 const COUNT: &str = "return redis.call('incr', KEYS[1])";
@@ -41,11 +42,15 @@ fn compare(script: &str, jobs: &[&str], size: usize) -> (usize, usize) {
 fn compare_within(slice: Duration, script: &str, jobs: &[&str], size: usize) -> (usize, usize) {
     let mut data = Data::default();
     let load = format!("SCRIPT|LOAD|{script}");
-    for setup in ["SET n 5 PX 900", "HSET h b 1 a 2", "SETRANGE long 9000 x", &load] {
+    let keys = "SET n 5 PX 900;HSET h b 1 a 2;SETRANGE long 9000 x;MSET to-n n to-to-n to-n";
+    for setup in keys.split(';').chain([&load[..]]) {
         attempt_on(&mut data, TERMS, setup);
     }
+    let by_digest = format!("EVALSHA|{}", sha1(script.as_bytes()));
     let job = |text: &&str| ScriptJob {
-        requests: requests(&text.replace("RUN", &format!("EVAL|{script}"))),
+        requests: requests(
+            &text.replace("SHA", &by_digest).replace("RUN", &format!("EVAL|{script}")),
+        ),
         database: 0,
         protocol: RespVersion::Resp2,
         transaction: text.contains(';').then(Vec::new),
@@ -90,8 +95,35 @@ fn scripts_on_their_declared_keys_need_no_round_trip_for_a_call() {
 }
 
 #[test]
+fn scripts_on_undeclared_keys_need_none_either_unless_they_follow_a_long_chain() {
+    let follow = "local key = ARGV[1] for _ = 1, ARGV[2] do key = redis.call('get', key) or 'none' end \
+                  return redis.call('incr', key)";
+    let jobs = ["RUN|0|n|0", "RUN|0|new|0", "RUN|0|to-n|1", "SELECT 1;RUN|0|n|0"];
+    for size in [1, 64] {
+        assert_eq!(compare(follow, &jobs.repeat(4), size), (0, 0));
+    }
+    assert_eq!(compare(follow, &["RUN|0|to-to-n|2"], 1), (1, 1));
+}
+
+#[test]
+fn a_long_script_gets_forecasts_once_the_worker_has_compiled_it() {
+    let padding = "x".repeat(40_000);
+    let jobs = ["SHA|1|n"; 30];
+    // The first forecast fails, and the script then pauses for eight runs.
+    assert_eq!(compare(&format!("{COUNT} --{padding}"), &jobs, 1), (9, 0));
+    assert_eq!(compare(&format!("{COUNT} --{padding} random"), &jobs, 1), (30, 0));
+}
+
+#[test]
+fn only_a_new_script_is_compiled_when_it_is_loaded() {
+    let jobs = ["SCRIPT|LOAD|return 1", "SCRIPT|LOAD|return 2", "SCRIPT|LOAD|return 2"];
+    assert_eq!(compare("return 1", &jobs, 1), (1, 0));
+    assert_eq!(compare("return 1", &["SCRIPT|LOAD|no lua"; 2], 1), (2, 0));
+}
+
+#[test]
 fn a_wrong_forecast_leaves_no_trace_and_its_script_pauses() {
-    for call in ["'get', 'n'", "'dbsize'"] {
+    for call in ["'strlen', 'long'", "'dbsize'"] {
         let script = format!("return {{redis.call('incr', KEYS[1]), redis.call({call})}}");
         assert_eq!(compare(&script, &["RUN|1|own"; 18], 1), (18, 2));
     }

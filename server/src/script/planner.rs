@@ -1,12 +1,18 @@
 //! Chooses the scripts of a group that get a forecast (`forecast.rs`), and collects their keys.
+//!
+//! The worker first gets the declared keys. If its forecasts name other keys that exist, it gets those too, and
+//! forecasts the group again.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use serde_bytes::Bytes;
 
 use super::ScriptEngine;
 use super::call_log::{digest_of, without_shebang};
-use super::forecast::{ForecastRequest, ForecastSource, ForecastStep, JobForecasts};
+use super::forecast::{
+    ForecastRequest, ForecastSource, ForecastStep, JobForecasts, ScriptForecast,
+};
 use super::job::ScriptJob;
 use crate::commands::{self, ParsedCommand, ScriptCommand};
 use crate::resp::RespVersion;
@@ -17,19 +23,24 @@ use crate::store::operation::{StoreOperation, Text};
 /// A request is full with so many steps or bytes. The calls of more steps would rarely fit into one entry.
 const MOST_STEPS: usize = 256;
 const MOST_BYTES: usize = 256 << 10;
-/// A command with more keys or bytes is left out, and so is a longer source.
+/// A command with more keys or bytes is left out. A longer source is not sent.
 const MOST_KEYS: usize = 64;
 const LONGEST_COMMAND: usize = 32 << 10;
 /// For so many runs, a script gets no forecast after a wrong one, and at most.
 const PAUSE_RUNS: u32 = 8;
 const LONGEST_PAUSE_RUNS: u32 = 1_024;
-const MOST_PAUSED: usize = 1_024;
+/// The most scripts about which the planner remembers something.
+const MOST_SCRIPTS: usize = 1_024;
+/// The most times that the worker forecasts a group again. The value of a key may name the next key.
+const MOST_REPEATS: usize = 2;
 
 /// Asks for forecasts, except for scripts whose forecasts have failed lately.
 #[derive(Default)]
 pub(crate) struct ForecastPlanner {
     /// By digest, the number of runs that still get no forecast.
     paused: HashMap<String, u32>,
+    /// By digest, whether the script may draw random numbers.
+    random: HashMap<String, bool>,
 }
 
 impl ForecastPlanner {
@@ -49,15 +60,15 @@ impl ForecastPlanner {
             }
         }
 
-        let GroupPlan { request, mut jobs, planned, .. } = plan;
-        if planned.is_empty() {
+        if plan.planned.is_empty() {
             // Without forecasts, the size of a request does not limit the group.
-            jobs.extend(queued.map(|_| JobForecasts::default()));
-            return jobs;
+            plan.jobs.extend(queued.map(|_| JobForecasts::default()));
+            return plan.jobs;
         }
 
-        let digests: Vec<String> = request.sources.iter().map(|it| it.digest.clone()).collect();
-        let forecasts = engine.forecast(request);
+        let forecasts = plan.forecast(engine);
+        let GroupPlan { request, mut jobs, planned, .. } = plan;
+        let digests: Vec<String> = request.sources.into_iter().map(|it| it.digest).collect();
         if forecasts.is_empty() {
             // Any of these scripts may have ended the worker.
             for digest in &digests {
@@ -86,7 +97,7 @@ impl ForecastPlanner {
     }
 
     fn pause(&mut self, digest: &str, runs: u32) {
-        if self.paused.len() >= MOST_PAUSED {
+        if self.paused.len() >= MOST_SCRIPTS {
             self.paused.clear();
         }
         let left = self.paused.entry(digest.to_owned()).or_default();
@@ -99,6 +110,33 @@ impl ForecastPlanner {
         *left -= 1;
         false
     }
+
+    /// A second run draws again, so a random branch that spoils its forecast would be taken too rarely.
+    fn may_draw(&mut self, digest: &str, body: &[u8]) -> bool {
+        if self.random.len() >= MOST_SCRIPTS {
+            self.random.clear();
+        }
+        let search = || body.windows(6).any(|word| word == b"random");
+        *self.random.entry(digest.to_owned()).or_insert_with(search)
+    }
+
+    /// The source of a script that the store knows, if it is fit for a forecast.
+    fn source<'a>(
+        &mut self,
+        data: &'a Data,
+        command: &ScriptCommand<'a>,
+    ) -> Option<ForecastSource<'a>> {
+        let digest = digest_of(command);
+        let stored = data.scripts().get(digest.as_bytes())?;
+        let source = if command.is_digest { stored } else { &command.script[..] };
+        let (body, is_read_only) = without_shebang(source).ok()?;
+        if self.may_draw(&digest, body) {
+            return None;
+        }
+
+        let body = (body.len() <= LONGEST_COMMAND).then(|| Bytes::new(body));
+        Some(ForecastSource { digest, body, is_read_only })
+    }
 }
 
 /// A request while it grows.
@@ -110,7 +148,7 @@ struct GroupPlan<'a> {
     /// By a command's text and whether that is a digest: the position in the request's sources.
     sources: HashMap<(Text<'a>, bool), Option<usize>>,
     /// By database and key: whether the worker will know the key after the steps so far.
-    keys: HashMap<(u8, Text<'a>), bool>,
+    keys: HashMap<(u8, Cow<'a, [u8]>), bool>,
     /// The bytes of all commands and sources so far.
     bytes: usize,
 }
@@ -120,6 +158,7 @@ struct PlannedScript {
     job: usize,
     position: usize,
     source: usize,
+    database: u8,
 }
 
 impl<'a> GroupPlan<'a> {
@@ -137,8 +176,36 @@ impl<'a> GroupPlan<'a> {
     }
 
     fn is_full(&self) -> bool {
-        self.request.steps.len() >= MOST_STEPS
-            || self.bytes + self.request.excerpt.bytes() >= MOST_BYTES
+        self.request.steps.len() >= MOST_STEPS || !self.has_room()
+    }
+
+    fn has_room(&self) -> bool {
+        self.bytes + self.request.excerpt.bytes() < MOST_BYTES
+    }
+
+    fn forecast(&mut self, engine: &mut dyn ScriptEngine) -> Vec<Option<ScriptForecast>> {
+        let mut forecasts = engine.forecast(self.request.clone());
+        for _ in 0..MOST_REPEATS {
+            if !self.add_undeclared_keys(&forecasts) {
+                break;
+            }
+            forecasts = engine.forecast(self.request.clone());
+        }
+        forecasts
+    }
+
+    /// Copies the further keys that these forecasts name. Returns whether the worker has missed one.
+    fn add_undeclared_keys(&mut self, forecasts: &[Option<ScriptForecast>]) -> bool {
+        let before = self.request.excerpt.bytes();
+        for (at, forecast) in forecasts.iter().enumerate().take(self.planned.len()) {
+            let database = self.planned[at].database;
+            for key in forecast.iter().flat_map(ScriptForecast::keys).take(MOST_KEYS) {
+                if self.has_room() {
+                    self.add_key(database, key.to_vec().into());
+                }
+            }
+        }
+        self.request.excerpt.bytes() > before
     }
 
     fn add_job(&mut self, job: &'a ScriptJob, planner: &mut ForecastPlanner) {
@@ -164,12 +231,17 @@ impl<'a> GroupPlan<'a> {
                     }
                 }
                 ParsedCommand::Script(command) => {
-                    let source = if is_short { self.source_of(&command) } else { None };
+                    let source = if is_short { self.source_of(&command, planner) } else { None };
                     let source =
                         source.filter(|at| planner.count_run(&self.request.sources[*at].digest));
                     if let Some(source) = self.add_script(command, source, database, job.protocol) {
                         let position = forecasts.scripts.len();
-                        self.planned.push(PlannedScript { job: job_number, position, source });
+                        self.planned.push(PlannedScript {
+                            job: job_number,
+                            position,
+                            source,
+                            database,
+                        });
                     }
                     forecasts.scripts.push_back(None);
                 }
@@ -205,40 +277,31 @@ impl<'a> GroupPlan<'a> {
     fn add_keys(&mut self, database: u8, keys: &[Text<'a>], is_wanted: bool) -> bool {
         let is_known = is_wanted
             && keys.len() <= MOST_KEYS
-            && keys.iter().all(|key| self.add_key(database, key));
+            && keys.iter().all(|key| self.add_key(database, key[..].into()));
         if !is_known {
-            self.keys.extend(keys.iter().take(MOST_KEYS).map(|key| ((database, *key), false)));
+            let unknown = |key: &Text<'a>| ((database, key[..].into()), false);
+            self.keys.extend(keys.iter().take(MOST_KEYS).map(unknown));
         }
         is_known
     }
 
     /// Copies a key unless an earlier step has named it. Returns whether the worker will know the key.
-    fn add_key(&mut self, database: u8, key: Text<'a>) -> bool {
-        let copy = || self.request.excerpt.add(self.data, database, key);
-        *self.keys.entry((database, key)).or_insert_with(copy)
+    fn add_key(&mut self, database: u8, key: Cow<'a, [u8]>) -> bool {
+        let known = self.keys.entry((database, key));
+        *known.or_insert_with_key(|(_, key)| self.request.excerpt.add(self.data, database, key))
     }
 
     /// The position of the script among the request's sources. `None` if it can get no forecast.
-    fn source_of(&mut self, command: &ScriptCommand<'a>) -> Option<usize> {
+    fn source_of(
+        &mut self,
+        command: &ScriptCommand<'a>,
+        planner: &mut ForecastPlanner,
+    ) -> Option<usize> {
         *self.sources.entry((command.script, command.is_digest)).or_insert_with(|| {
-            let source = forecast_source(self.data, command)?;
-            self.bytes += source.body.len();
+            let source = planner.source(self.data, command)?;
+            self.bytes += source.body.map_or(0, |body| body.len());
             self.request.sources.push(source);
             Some(self.request.sources.len() - 1)
         })
     }
-}
-
-/// The source of a script that the store knows, if it is fit for a forecast.
-fn forecast_source<'a>(data: &'a Data, command: &ScriptCommand<'a>) -> Option<ForecastSource<'a>> {
-    let digest = digest_of(command);
-    let stored = data.scripts().get(digest.as_bytes())?;
-    let source = if command.is_digest { stored } else { &command.script[..] };
-    let (body, is_read_only) = without_shebang(source).ok()?;
-
-    // A second run draws again, so a random branch that spoils its forecast would be taken too rarely.
-    if body.len() > LONGEST_COMMAND || body.windows(6).any(|word| word == b"random") {
-        return None;
-    }
-    Some(ForecastSource { digest, body: Bytes::new(body), is_read_only })
 }

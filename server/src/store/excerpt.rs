@@ -14,7 +14,7 @@ use super::part::KeyPart;
 const HEAVIEST_KEY: u64 = 4 << 10;
 
 /// Some keys of the data. Only two processes of one program exchange it, so its format may change.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct DataExcerpt {
     time: ClusterMillis,
     wall: UnixMillis,
