@@ -139,7 +139,8 @@ impl Proposals {
     ) -> Result<Vec<Vec<u8>>, Unanswered> {
         let bytes = batches.iter().map(|batch| batch.len()).sum();
         let mut ticket = self.store.waiting().enter(rooms);
-        let command = aside(bytes, || entry::group(self.level(), ticket.number, holder, batches));
+        let number = ticket.number;
+        let command = || aside(bytes, || entry::group(self.level(), number, holder, batches));
 
         let mut kept = tokio::select! {
             biased;
@@ -168,12 +169,16 @@ impl Proposals {
     }
 
     /// Returns the response of the state machine. It is empty if the replies were too long to be kept.
-    async fn propose(&self, command: Vec<u8>, caller: &Caller) -> Result<Vec<u8>, Unanswered> {
+    async fn propose(
+        &self,
+        command: impl Fn() -> Vec<u8>,
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Unanswered> {
         loop {
             let session = self.session(caller).await?;
 
             // All attempts have one number in the session, so the cluster applies at most one of them.
-            let numbered = session.number(&command);
+            let numbered = session.number(command());
             let mut may_be_logged = false;
             let outcome = loop {
                 if caller.has_gone() {
@@ -249,7 +254,7 @@ pub(super) struct LentSession<'a> {
 }
 
 impl LentSession<'_> {
-    fn number(&self, command: &[u8]) -> quorate::Numbered<'_> {
+    fn number(&self, command: Vec<u8>) -> quorate::Numbered<'_> {
         self.session.as_ref().expect("only `forget` takes the session").number(command)
     }
 
