@@ -3,14 +3,15 @@
 //!
 //! While a group is on its way, the next one gathers. So a lone client waits for nobody. After a large group,
 //! the next one also waits briefly for the clients that were just answered. Otherwise busy clients would form two
-//! groups that take turns, and each request would wait for two rounds.
+//! groups that take turns, and each request would wait for two rounds. That wait lasts while the node is busy with
+//! those clients, and then for a share of their round. So it suits any processor, disk and link.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::task::{JoinSet, yield_now};
+use tokio::time::{Instant, sleep};
 
 use super::caller::Caller;
 use super::group_queue::{GroupArrivals, GroupMember};
@@ -20,9 +21,10 @@ use super::proposals::Proposals;
 pub(super) const SHARED_BYTES: usize = 16 << 10;
 /// The longest wait for the group before. That one may be far from its quorum, or have none.
 const LONGEST_WAIT: Duration = Duration::from_millis(10);
-/// The least clients of a large group, and the longest wait for them. It is never longer than their round.
+/// The least clients of a large group.
 pub(super) const LARGE_GROUP: usize = 8;
-pub(super) const LONGEST_LINGER: Duration = Duration::from_millis(2);
+/// An idle node waits for those clients for their round, divided by this number.
+pub(super) const LINGER_DIVISOR: u32 = 4;
 
 /// The group that has ended last.
 struct EndedGroup {
@@ -108,9 +110,75 @@ async fn gather<T, F: Future<Output = ()> + Send + 'static>(
 
 /// Waits briefly for the next requests of the clients that the last group has answered.
 async fn linger<T>(arrivals: &mut GroupArrivals<'_, T>, last: &EndedGroup) {
-    let until = last.ended + LONGEST_LINGER.min(last.ended - last.began);
-    if Instant::now() < until {
+    let round = last.ended - last.began;
+    if last.ended.elapsed() < round {
         let expected = arrivals.count_before(last.ended) + last.members;
-        let _ = timeout_at(until, arrivals.reach(expected)).await;
+        let queue = arrivals.0;
+        tokio::select! {
+            biased;
+            () = arrivals.reach(expected) => {}
+            () = async {
+                yield_while_arriving(expected, || queue.count()).await;
+                sleep(round / LINGER_DIVISOR).await;
+            } => {}
+        }
+    }
+}
+
+/// Lets the other tasks run until `count` reaches `expected`, or a turn of theirs adds nothing.
+pub(super) async fn yield_while_arriving(expected: usize, count: impl Fn() -> usize) {
+    let mut arrived = count();
+    while arrived < expected {
+        yield_now().await;
+        let before = std::mem::replace(&mut arrived, count());
+        if arrived == before {
+            return;
+        }
+    }
+}
+
+/// The clock is paused, so the machine's speed does not matter.
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::serve::group_queue::GroupQueue;
+
+    /// How many milliseconds the next group waits after a round, if its clients return after `absence`.
+    async fn millis_of_linger(round_millis: u64, absence_millis: u64) -> u128 {
+        let began = Instant::now();
+        sleep(Duration::from_millis(round_millis)).await;
+        let last = EndedGroup { members: LARGE_GROUP, began, ended: Instant::now() };
+
+        let queue = Arc::new(GroupQueue::<()>::default());
+        for _ in 0..LARGE_GROUP {
+            let queue = Arc::clone(&queue);
+            tokio::spawn(async move {
+                sleep(Duration::from_millis(absence_millis)).await;
+                queue.join(Vec::new(), &Caller::server()).await
+            });
+        }
+
+        linger(&mut GroupArrivals(&queue), &last).await;
+        last.ended.elapsed().as_millis()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_group_waits_for_the_last_clients_for_a_share_of_their_round() {
+        assert_eq!(millis_of_linger(40, 7).await, 7);
+        assert_eq!(millis_of_linger(40, 1_000).await, 10);
+        assert_eq!(millis_of_linger(4, 1_000).await, 1);
+    }
+
+    #[tokio::test]
+    async fn a_busy_node_waits_until_all_have_arrived_or_none_arrives() {
+        for (expected, arriving, awaited) in [(64, 99, 64), (64, 20, 20)] {
+            let arrived = std::cell::Cell::new(0);
+            let count = || {
+                arrived.set(arriving.min(arrived.get() + 1));
+                arrived.get()
+            };
+            yield_while_arriving(expected, count).await;
+            assert_eq!(arrived.get(), awaited);
+        }
     }
 }

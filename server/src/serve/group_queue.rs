@@ -52,6 +52,10 @@ impl<T> GroupQueue<T> {
         answered.await.ok()
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.waiting().members.len()
+    }
+
     fn add(&self, member: GroupMember<T>) {
         let mut waiting = self.waiting();
         if waiting.is_closed {

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::caller::{Caller, CallerKind, NO_LEADER, NO_ROOM, Unanswered};
-use super::gathering::{LARGE_GROUP, LONGEST_LINGER};
+use super::gathering::{LARGE_GROUP, LINGER_DIVISOR, yield_while_arriving};
 use super::proposals::{PAUSE, Proposals, aside};
 use crate::resp::RespReplies;
 use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
@@ -155,20 +155,22 @@ pub(super) async fn run(
         reserved.into_iter().rev().for_each(|job| queue.push_front(job));
 
         if members >= LARGE_GROUP && queue.is_empty() {
-            let patience = LONGEST_LINGER.min(began.elapsed());
-            let _ = timeout(patience, gather(&mut arrivals, &mut queue, members)).await;
+            // `gathering.rs` says why the next group waits for the clients that were just answered.
+            let patience = began.elapsed() / LINGER_DIVISOR;
+            let expected = MOST_JOBS.min(arrivals.len() + members);
+            yield_while_arriving(expected, || arrivals.len()).await;
+            let _ = timeout(patience, gather(&mut arrivals, &mut queue, expected)).await;
         }
     }
 }
 
-/// Waits for the next jobs of so many clients that were just answered: `gathering.rs` says why. Safe to cancel.
+/// Waits until the queue has so many jobs. Safe to cancel.
 async fn gather(
     arrivals: &mut mpsc::UnboundedReceiver<QueuedJob>,
     queue: &mut VecDeque<QueuedJob>,
-    answered: usize,
+    expected: usize,
 ) {
-    let wanted = MOST_JOBS.min(arrivals.len() + answered);
-    while queue.len() < wanted
+    while queue.len() < expected
         && let Some(job) = arrivals.recv().await
     {
         queue.push_back(job);
