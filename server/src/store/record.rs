@@ -72,7 +72,7 @@ impl KeyRecord {
 
     fn whole(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> KeyRecord {
         match value.len() {
-            ..=SHORT => KeyRecord::Short(packed(key, value, end).into()),
+            ..=SHORT => KeyRecord::Short(packed(key, value, end)),
             _ => KeyRecord::long(key, SharedContent::Text(value.into()), end),
         }
     }
@@ -102,7 +102,7 @@ impl KeyRecord {
     }
 
     fn long(key: &[u8], content: SharedContent, end: Option<ClusterMillis>) -> KeyRecord {
-        KeyRecord::Long(Arc::new(LongRecord { bytes: packed(key, &[], end), content }))
+        KeyRecord::Long(Arc::new(LongRecord { bytes: packed(key, &[], end)[..].into(), content }))
     }
 
     pub(super) fn with_key(&self, key: &[u8]) -> KeyRecord {
@@ -219,10 +219,18 @@ pub(super) fn place(key: &[u8]) -> u64 {
     xxh3_64(key) % PLACES
 }
 
-fn packed(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> Box<[u8]> {
-    let length = u32::try_from(key.len()).expect("a request is shorter than 4 GiB").to_le_bytes();
-    let version = [0; 8];
-    [&end_bytes(end)[..], &version, &length, key, value].concat().into()
+fn packed(key: &[u8], value: &[u8], end: Option<ClusterMillis>) -> Arc<[u8]> {
+    let length = u32::try_from(key.len()).expect("a request is shorter than 4 GiB");
+    let key_end = KEY + key.len();
+
+    // A vector would be allocated and copied a second time.
+    let mut packed: Arc<[u8]> = std::iter::repeat_n(0, key_end + value.len()).collect();
+    let bytes = Arc::make_mut(&mut packed);
+    bytes[END..VERSION].copy_from_slice(&end_bytes(end));
+    bytes[LENGTH..KEY].copy_from_slice(&length.to_le_bytes());
+    bytes[KEY..key_end].copy_from_slice(key);
+    bytes[key_end..].copy_from_slice(value);
+    packed
 }
 
 fn end_bytes(end: Option<ClusterMillis>) -> [u8; 8] {
