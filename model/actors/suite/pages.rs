@@ -201,7 +201,8 @@ fn the_addresses_of_release_17_open_their_runs_with_a_warning() {
     for samples in samples.chunk_by(|one, other| command(one) == command(other)) {
         let (program, arguments) = command(&samples[0]);
         let program = if program == "phantom-leader" { phantom_path() } else { actors_path() };
-        let explorer = Explorer::open(program, &arguments);
+        // The saved runs have moved since release 17.
+        let explorer = Explorer::open(program, &arguments.replace("tests/fixtures", "fixtures"));
 
         for sample in samples {
             let view = explorer.view(&text(&sample["address"]));
