@@ -25,7 +25,7 @@ const SHARE: usize = 64;
 pub(crate) struct SessionPool {
     pub(super) limits: SessionLimits,
     pub(super) long_answers: Arc<LongAnswers>,
-    /// The node's runtime, for the task of a write that the state machine's thread has refused.
+    /// The node's runtime, for the task of a write whose first attempt has failed on another thread.
     pub(super) runtime: runtime::Handle,
     sessions: PlainLock<VecDeque<Arc<Session>>>,
     /// Lets one writer at a time open a session. Each writer is a task, so none is parked with this lock.
