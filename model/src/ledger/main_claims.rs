@@ -81,7 +81,7 @@ pub(super) fn section(results: &ResultFile) -> String {
 A *claim* is a property that must always hold. There are three kinds of evidence:
 
 - The [actor model](model/actors/README.md) runs the protocol's code in Stateright, and visits every state of small *scenarios*. It shows nothing beyond their bounds.
-- The larger checker runs the same code. It searches {slices} small clusters, the *slices*, which have {millions} million states.
+- The larger checker, [`quorate-model`](docs/check/first-check.md), runs the same code. It searches {slices} small clusters, the *slices*, which have {millions} million states.
   It catches all {mutants} mutants, each in a check chosen for it. A *mutant* is the protocol with one rule broken on purpose.
   Some of its [reductions](#reductions-and-limits) are guesses, which can hide a violation.
 - The [proof](#what-is-proved-and-what-is-checked) has no bounds, but is about the algorithm, not the code.
@@ -91,6 +91,7 @@ Read the four main claims, and then [what is not claimed](#what-is-not-claimed).
 
 ## The main claims
 
+The *default check* is `cargo run -p quorate-actors`. A *combination* is one state of all servers, whatever the network holds.
 The *widest bounds* come from different searches: one may have five servers, and another three terms. [Scenarios](model/actors/README.md#the-scenarios) and [slices](#assumptions) also have further limits.
 "
     );

@@ -78,4 +78,4 @@ The bounds of a slice, which `quorate-model list NAME` prints, use these words:
 
 /// What stands above the claims about lost snapshots.
 pub(super) const REPAIRS: &str = "The one-server checks have these inputs, and so do \
-    [four families of the actor model](model/actors/README.md#lost-snapshots-and-durable-stores). No slice, default scenario or walk has them.\n\n";
+    [four families of the actor model](model/actors/README.md#lost-snapshots-and-durable-stores). No slice, default scenario or random walk has them.\n\n";
