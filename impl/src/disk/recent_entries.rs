@@ -83,20 +83,22 @@ impl RecentEntries {
         }
     }
 
-    /// Removes the oldest durable records until the rest fits the limit, or the margin if they were passed on.
+    /// Removes the oldest durable records until the rest fits the limit. Those that were passed on leave down to the
+    /// margin, but only a few at a time, because the driver must not pause when a peer has caught up.
     fn shrink(&mut self, persisted: WriteId) {
+        let mut removed = 0;
         while let Some((id, first)) = self.records.front()
             && *id <= persisted
-            && self.bytes > self.limit_before(first.id.index)
         {
+            let is_spare = first.id.index <= self.passed_on && self.bytes > MARGIN;
+            if self.bytes <= self.limit && (!is_spare || removed >= MANY) {
+                break;
+            }
+
             self.bytes -= weight(first.len());
             self.records.pop_front();
+            removed += 1;
         }
-    }
-
-    /// The record at this index leaves once the cache has more bytes than this.
-    fn limit_before(&self, index: Index) -> usize {
-        if index <= self.passed_on { self.limit.min(MARGIN) } else { self.limit }
     }
 
     /// The record at this index, if it is cached.
@@ -163,6 +165,9 @@ mod tests {
 
         recent.passed_on = Index(3 * margin);
         append(&mut recent, 4, 3 * margin + 2, 1, 3);
+        assert_eq!(first(&recent), 101 + MANY as u64, "the driver does not pause");
+
+        (0..30).for_each(|_| recent.shrink(WriteId(3)));
         assert_eq!(recent.records.len() as u64, margin);
     }
 

@@ -200,8 +200,8 @@ impl<H: NodeHost> Driver<H> {
     ///
     /// The branches are in order of priority. Deadlines come before packets, and packets before
     /// clients, so a flood of one kind cannot starve a more urgent one. Up to [`ARRIVED_FIRST`] packets
-    /// are handled before a deadline. Fetched data comes before packets but cannot flood: there is at
-    /// most one fetch for each peer and one for the machine.
+    /// are handled before a deadline. Answers and fetched data come before packets but cannot flood: each
+    /// answer needs a proposal, and there is at most one fetch for each peer and one for the machine.
     ///
     /// A deadline that has already passed gets a branch of its own, because tokio's timer is never
     /// ready at its first poll. That branch is skipped after each deadline event, so that other
@@ -235,11 +235,11 @@ impl<H: NodeHost> Driver<H> {
             () = self.delivery.machine_gone() => DriverEvent::MachineGone,
             () = std::future::ready(()), if is_overdue => DriverEvent::Deadline,
             () = timer => DriverEvent::Deadline,
+            Some(answers) = inputs.answers.recv() => DriverEvent::Answers(answers),
             Some(fetched) = self.fetches.next() => DriverEvent::Fetched(fetched),
             Some(packet) = inputs.packets.recv() => DriverEvent::Packet(packet),
             // Must come after the packets: a lost leader's last request would renew the promise.
             Ok(peer) = inputs.lost_peers.recv() => DriverEvent::PeerLost(peer),
-            Some(answers) = inputs.answers.recv() => DriverEvent::Answers(answers),
             1.. = inputs.proposals.recv_many(&mut inputs.taken_proposals, most_proposals),
                 if takes_proposals => DriverEvent::Proposals,
             1.. = inputs.readers.recv_many(&mut inputs.taken_reads, most_reads) => DriverEvent::Reads,

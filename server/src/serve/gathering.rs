@@ -23,8 +23,6 @@ pub(super) const SHARED_BYTES: usize = 16 << 10;
 const LONGEST_WAIT: Duration = Duration::from_millis(10);
 /// The least clients of a large group.
 pub(super) const LARGE_GROUP: usize = 8;
-/// An idle node waits for those clients for their round, divided by this number.
-pub(super) const LINGER_DIVISOR: u32 = 4;
 
 /// The group that has ended last.
 struct EndedGroup {
@@ -119,10 +117,15 @@ async fn linger<T>(arrivals: &mut GroupArrivals<'_, T>, last: &EndedGroup) {
             () = arrivals.reach(expected) => {}
             () = async {
                 yield_while_arriving(expected, || queue.count()).await;
-                sleep(round / LINGER_DIVISOR).await;
+                sleep(patience_after(round)).await;
             } => {}
         }
     }
+}
+
+/// How long an idle node waits for the clients of a round that took so long. That time may include an election.
+pub(super) fn patience_after(round: Duration) -> Duration {
+    (round / 4).min(LONGEST_WAIT)
 }
 
 /// Lets the other tasks run until `count` reaches `expected`, or a turn of theirs adds nothing.
@@ -165,8 +168,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_group_waits_for_the_last_clients_for_a_share_of_their_round() {
         assert_eq!(millis_of_linger(40, 7).await, 7);
-        assert_eq!(millis_of_linger(40, 1_000).await, 10);
+        assert_eq!(millis_of_linger(32, 1_000).await, 8);
         assert_eq!(millis_of_linger(4, 1_000).await, 1);
+        assert_eq!(millis_of_linger(8_000, 1_000).await, 10, "a stall leaves no long wait");
     }
 
     #[tokio::test]

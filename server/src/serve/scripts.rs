@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::caller::{Caller, CallerKind, NO_LEADER, NO_ROOM, Unanswered};
-use super::gathering::{LARGE_GROUP, LINGER_DIVISOR, yield_while_arriving};
+use super::gathering::{LARGE_GROUP, patience_after, yield_while_arriving};
 use super::proposals::{PAUSE, Proposals, aside};
 use crate::resp::RespReplies;
 use crate::script::job::{AttemptTerms, JobAttempt, SLICE, SLICE_BYTES, ScriptJob};
@@ -156,7 +156,7 @@ pub(super) async fn run(
 
         if members >= LARGE_GROUP && queue.is_empty() {
             // `gathering.rs` says why the next group waits for the clients that were just answered.
-            let patience = began.elapsed() / LINGER_DIVISOR;
+            let patience = patience_after(began.elapsed());
             let expected = MOST_JOBS.min(arrivals.len() + members);
             yield_while_arriving(expected, || arrivals.len()).await;
             let _ = timeout(patience, gather(&mut arrivals, &mut queue, expected)).await;

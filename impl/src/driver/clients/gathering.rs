@@ -44,7 +44,8 @@ impl Gathering {
     ) {
         self.expected = 0;
         if (LEAST_PROPOSALS..most).contains(&count) {
-            let slow_at = now.after(Duration(sync.0.saturating_mul(QUICK_IN_SYNCS)));
+            // In simulated time, a sync and a commit may both take no time.
+            let slow_at = now.after(Duration(sync.0.saturating_mul(QUICK_IN_SYNCS).max(1)));
             self.awaited.get_or_insert(SharedWrite { count, last, slow_at });
         }
     }
