@@ -19,7 +19,7 @@ pub(crate) struct Task {
     pub(crate) counts_calls: bool,
 }
 
-/// The result of one round. The costs are those of one operation.
+/// The result of one round. Each cost is for one operation.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Round {
     pub(crate) per_second: f64,

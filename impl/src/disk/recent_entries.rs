@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn entries_that_were_passed_on_leave_a_margin_and_the_others_stay() {
-        let (mut recent, margin) = (RecentEntries::new(64 << 20), MARGIN as u64 / 100);
+        let mut recent = RecentEntries::new(64 << 20);
+        let margin = MARGIN as u64 / 100;
         let first = |recent: &RecentEntries| recent.records[0].1.id.index.0;
         append(&mut recent, 1, 0, 3 * margin, 0);
         recent.passed_on = Index(100);

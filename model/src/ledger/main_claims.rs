@@ -124,7 +124,8 @@ fn checked(claim: Claim, results: &ResultFile) -> String {
     let (holds, _) = slices_of(claim, results);
     let (_, absent) = widest(&holds);
     let most = |of: fn(&Slice) -> u64| holds.iter().map(of).max().unwrap_or(0);
-    let (servers, terms) = (most(|it| it.servers as u64), most(|it| it.max_term));
+    let servers = most(|it| it.servers as u64);
+    let terms = most(|it| it.max_term);
 
     let confirmed = confirmed_slices();
     let with_fewer_guesses = holds.iter().filter(|slice| confirmed.contains(&slice.name)).count();

@@ -119,7 +119,7 @@ struct Walker<'a> {
     here: Place,
     /// After a step, the state before it. The next step is written over it.
     before: State,
-    /// Those of the present state.
+    /// The situations of the present state.
     situations: Vec<u64>,
     starts: Starts,
     sample: Sample,
