@@ -26,9 +26,6 @@ use std::sync::LazyLock;
 
 use quorate_test_support::cargo::actors_program;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Cargo builds both programs together.
 static PROGRAMS: LazyLock<[String; 2]> = LazyLock::new(|| {
     let actors = actors_program();

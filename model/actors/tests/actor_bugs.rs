@@ -10,9 +10,6 @@ use quorate_actors::{
 };
 use stateright::Expectation;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn named(name: &str) -> Scenario {
     Scenario::named(name).expect("the scenario exists")
 }

@@ -14,9 +14,6 @@ use quorate_actors::{
 use serde_json::Value;
 use stateright::{Checker, Model, Path};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn named(name: &str) -> Scenario {
     Scenario::named(name).expect("the scenario exists")
 }

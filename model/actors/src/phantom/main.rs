@@ -23,10 +23,6 @@ use quorate_actors_core::register::{
 };
 use view::{Register, cluster, step, story};
 
-/// A search spends much of its time on copies of states.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const USAGE: &str = "\
 Usage: phantom-leader [BUG]
        phantom-leader explore [BUG] [--address HOST:PORT] [--allow-remote]

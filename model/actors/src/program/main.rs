@@ -25,8 +25,6 @@ use quorate_actors::{Bug, RELEASE, Scenario, uses_symmetry};
 use request::Request;
 
 /// A search spends much of its time on copies of states.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     // A panic in the protocol breaks NoFatalError, and happens again in each replay of that run.

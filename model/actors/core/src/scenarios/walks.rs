@@ -5,7 +5,7 @@ use quorate_spec::{Duration, Params, Term};
 use super::{ANY_NUMBER, FINE, FINE_WITHOUT_LEASE, NO_LEASE, PLAIN, group};
 use crate::Scenario;
 
-/// What the program and the tests sample by default.
+/// What the program and the tests sample by default. `.ci/long actor-scenarios` takes far more steps in each.
 pub const WALKS: [Scenario; 5] = [WALK3, WALK5, RACE3, RACE5, CLOCK3];
 
 /// The base of every walk. A walk may ask for any members, and limits no behaviour.
@@ -29,7 +29,7 @@ const WALK3: Scenario = Scenario {
     voters: group(&[0, 1, 2]),
     params: FINE,
     ticks: 200,
-    steps: 1_000_000,
+    steps: 400_000,
     ..WALK
 };
 
@@ -41,7 +41,7 @@ const WALK5: Scenario = Scenario {
     voters: group(&[0, 1, 2]),
     params: FINE,
     ticks: 200,
-    steps: 400_000,
+    steps: 200_000,
     ..WALK
 };
 
@@ -53,7 +53,7 @@ const RACE3: Scenario = Scenario {
     voters: group(&[0, 1, 2]),
     params: NO_LEASE,
     ticks: 0,
-    steps: 2_000_000,
+    steps: 300_000,
     ..WALK
 };
 
@@ -65,7 +65,7 @@ const RACE5: Scenario = Scenario {
     voters: group(&[0, 1, 2, 3, 4]),
     params: NO_LEASE,
     ticks: 0,
-    steps: 400_000,
+    steps: 100_000,
     ..WALK
 };
 
