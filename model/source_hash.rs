@@ -39,6 +39,7 @@ const UNHASHED: &[&str] = &[
     "actors/search/memory.rs",
     // Of the actor model, only the verdicts and counts of exhaustive searches are recorded.
     "actors/register.rs",
+    "actors/scenarios/walks.rs",
     "actors/search/coverage.rs",
     "actors/walk/",
     "actors/words/",

@@ -2,7 +2,7 @@
 
 #[test]
 #[ignore = "in a package of their own: cargo test -p quorate-node-tests"]
-fn the_tests_of_clusters_in_one_process() {
+fn the_tests_of_whole_clusters_and_their_network() {
     quorate_test_support::cargo::test("quorate-node-tests");
 }
 

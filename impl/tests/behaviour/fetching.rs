@@ -89,6 +89,24 @@ async fn a_leader_keeps_leading_while_it_reads_entries_for_a_slow_peer() {
     assert_eq!(solo.storage.fetched(), [id(1, 4)], "the last entry was still in memory");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_lets_its_storage_forget_only_what_its_slowest_peer_has() {
+    let mut solo = Solo::start(3, Limits::default(), Recorder::default());
+    solo.lead_by(PEER).await;
+    commit(&mut solo, "two").await;
+    commit(&mut solo, "three").await;
+    assert_eq!(solo.storage.passed_on(), 0);
+
+    for (matched, command) in [(2, "four"), (4, "five")] {
+        let accepted = AppendOutcome::Accepted { match_index: Index(matched) };
+        solo.say(BEHIND, 1, Body::AppendEntriesReply(accepted), Vec::new()).await;
+        solo.settle().await;
+
+        commit(&mut solo, command).await;
+        assert_eq!(solo.storage.passed_on(), matched);
+    }
+}
+
 /// A disk with this many entries, all of term 1.
 async fn disk_with(count: u64) -> MemoryDisk {
     let disk = MemoryDisk::new(Configuration::of((1..=3).map(NodeId)));

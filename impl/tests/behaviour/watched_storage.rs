@@ -24,6 +24,7 @@ pub(crate) struct StorageControl {
     /// The last write that reaches the disk, if there is a limit.
     last_write: OnceLock<WriteId>,
     withheld: AtomicU64,
+    passed_on: AtomicU64,
 }
 
 impl StorageControl {
@@ -51,6 +52,11 @@ impl StorageControl {
     /// with the commit index that the node showed at that moment.
     pub(crate) fn read(&self) -> Vec<(EntryId, Index)> {
         std::mem::take(&mut *lock(&self.read))
+    }
+
+    /// The node's latest hint: see [`Storage::passed_on`].
+    pub(crate) fn passed_on(&self) -> u64 {
+        self.passed_on.load(Ordering::SeqCst)
     }
 
     /// Where the fetches since the last call began.
@@ -115,6 +121,10 @@ impl Storage for WatchedStorage {
             let _ = held.wait_for(|held| !held).await;
             fetch.await
         })
+    }
+
+    fn passed_on(&mut self, last: Index) {
+        self.control.passed_on.store(last.0, Ordering::SeqCst);
     }
 
     fn saved_settings(&self) -> Option<String> {

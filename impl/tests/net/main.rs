@@ -1,7 +1,6 @@
 //! Nodes that communicate over TCP. No test depends on time: each one waits for a condition.
 
 mod certificates;
-mod codec;
 mod conformance;
 mod directories;
 mod failover;

@@ -5,17 +5,13 @@ mod addresses;
 mod away;
 #[path = "../common/members.rs"]
 mod changes;
-mod clients;
 mod founding;
 mod full;
 mod ghosts;
 mod interrupted;
 #[path = "../common/journal.rs"]
 mod journal;
-mod killed;
 mod members;
-#[path = "../common/ports.rs"]
-mod ports;
 mod refusals;
 mod released;
 mod rig;

@@ -85,7 +85,7 @@ fn tar(folder: &Path, arguments: &[&str]) {
 
 fn unpack(release: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let sample = format!("{}/tests/samples/typed-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let sample = format!("{}/../tests/samples/typed-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     tar(folder.path(), &["--no-same-owner", "-xzf", &sample]);
     folder
 }
