@@ -24,8 +24,6 @@ use quorate_actors::{Bug, RELEASE, Scenario, uses_symmetry};
 
 use request::Request;
 
-/// A search spends much of its time on copies of states.
-
 fn main() -> ExitCode {
     // A panic in the protocol breaks NoFatalError, and happens again in each replay of that run.
     let report_panic = panic::take_hook();
