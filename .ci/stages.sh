@@ -42,8 +42,8 @@ together() {
         fi
     done
     # Some tools print bytes that are not text.
-    grep -ahE '^== .* (took|FAILED)' "${logs[@]}" || true
-    echo "== all stages took $SECONDS s"
+    grep -ahE '^== .* (took|FAILED)' "${logs[@]}" | awk '!seen[$0]++' || true
+    echo "== all stages of ${*} have ended after $SECONDS s"
     return $status
 }
 
