@@ -17,11 +17,10 @@ struct OldCluster {
 }
 
 impl OldCluster {
-    fn unpack() -> OldCluster {
+    fn unpack(name: &str) -> OldCluster {
         let folder = tempfile::tempdir().expect("a temporary directory can be created");
-        let sample =
-            concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/sqlite-d85b32f3.tar.gz");
-        crate::durable::tar(folder.path(), &["--no-same-owner", "-xzf", sample]);
+        let sample = format!("{}/../tests/samples/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        crate::durable::tar(folder.path(), &["--no-same-owner", "-xzf", &sample]);
         OldCluster {
             folder,
             peers: Addresses::new([0, 1, 2].map(|id| (NodeId(id), "127.0.0.1:1"))),
@@ -43,6 +42,7 @@ impl OldCluster {
 }
 
 const NAME: &str = "notes";
+const RELEASE_17: &str = "sqlite-d85b32f3";
 
 async fn id_of(node: &TcpNode) -> FoundingId {
     eventually("the node has a founding id", || node.handle().founding()).await
@@ -50,7 +50,7 @@ async fn id_of(node: &TcpNode) -> FoundingId {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_cluster_adopts_an_id_once_all_members_run_and_still_replaces_its_export() {
-    let old = OldCluster::unpack();
+    let old = OldCluster::unpack(RELEASE_17);
     let file = old.folder.path().join("export");
     let of_release_17 = fs::read(&file).expect("it exists");
     let mut nodes = vec![old.open(0).await, old.open(1).await];
@@ -81,7 +81,7 @@ async fn an_old_cluster_adopts_an_id_once_all_members_run_and_still_replaces_its
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_cluster_takes_neither_a_member_nor_the_export_of_an_old_one() {
-    let old = OldCluster::unpack();
+    let old = OldCluster::unpack(RELEASE_17);
     let (member, _) = old.open(2).await;
     let place = Place::new(NAME, 1);
     let (new, _) = place.open(1).await;
@@ -98,4 +98,36 @@ async fn a_new_cluster_takes_neither_a_member_nor_the_export_of_an_old_one() {
     ] {
         assert!(error.contains("a cluster that was founded before release 18"), "{error}");
     }
+}
+
+/// Node 0 has the id in its file `founding`. Without that file, node 1 finds the id in its store or its log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_adoption_opens_with_its_id() {
+    let old = OldCluster::unpack("adopted-1241add2");
+    let recorded = fs::read_to_string(old.folder.path().join("id")).expect("it exists");
+    fs::remove_file(old.folder.path().join("1/node/founding")).expect("it exists");
+
+    let first = old.open(0).await;
+    assert_eq!(first.0.handle().founding().map(|id| id.to_string()), Some(recorded.clone()));
+
+    let second = old.open(1).await;
+    assert_eq!(notes(&second).await.len(), 4);
+    assert_eq!(id_of(&second.0).await.to_string(), recorded);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "writes the sample of a new release: see impl/tests/samples/README.md"]
+async fn write_sample() {
+    let old = OldCluster::unpack(RELEASE_17);
+    let nodes = [old.open(0).await, old.open(1).await, old.open(2).await];
+    for (node, _) in &nodes {
+        let id = id_of(node).await.to_string();
+        fs::write(old.folder.path().join("id"), id).expect("there is room");
+    }
+    for (node, _) in nodes {
+        node.shutdown().await;
+    }
+
+    let sample = std::env::var("QUORATE_SAMPLE").expect("QUORATE_SAMPLE names the archive");
+    crate::durable::tar(old.folder.path(), &["-czf", &sample, "0", "1", "2", "id"]);
 }

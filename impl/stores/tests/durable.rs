@@ -137,7 +137,7 @@ async fn the_store_of_each_release_opens_with_its_checkpoint() {
     for release in [
         "410e320", "a3a62227", "9a7c06b1", "677f00a5", "800d276d", "28d8bcc4", "32249abb",
         "e65c8ab5", "975fdf76", "05d37ed0", "0f7f4627", "5ab64496", "0eefb864", "548223e5",
-        "1d28efbd", "d85b32f3",
+        "1d28efbd", "d85b32f3", "1241add2",
     ] {
         opens_with_its_checkpoint(release).await;
     }

@@ -167,6 +167,11 @@ fn the_founders_and_the_export_of_release_17_open_with_each_row_once() {
     opens_with_each_row_once("d85b32f3");
 }
 
+#[test]
+fn the_founders_and_the_export_of_release_18_open_with_each_row_once() {
+    opens_with_each_row_once("1241add2");
+}
+
 /// `impl/tests/samples/README.md` describes the sample.
 fn opens_with_each_row_once(release: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");

@@ -95,6 +95,7 @@ async fn the_typed_snapshot_and_commands_of_each_release_open_whole() {
     for release in [
         "9a7c06b1", "677f00a5", "800d276d", "28d8bcc4", "32249abb", "e65c8ab5", "975fdf76",
         "05d37ed0", "0f7f4627", "5ab64496", "0eefb864", "548223e5", "1d28efbd", "d85b32f3",
+        "1241add2",
     ] {
         let folder = unpack(release);
         let (shelves, _node) = open(folder.path(), Begin::Resume).await;
@@ -164,6 +165,11 @@ async fn the_readable_snapshot_and_commands_of_release_16_open_whole() {
 async fn the_readable_snapshot_and_commands_of_release_17_open_whole() {
     readable_sample_opens_whole("1d28efbd").await;
     readable_sample_opens_whole("d85b32f3").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_readable_snapshot_and_commands_of_release_18_open_whole() {
+    readable_sample_opens_whole("1241add2").await;
 }
 
 async fn readable_sample_opens_whole(release: &str) {

@@ -15,6 +15,7 @@ mod every_command;
 mod exposure;
 mod failover;
 mod for_programs;
+mod founding_samples;
 mod ghosts;
 mod hanging_disks;
 mod healing;

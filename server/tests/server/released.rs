@@ -30,8 +30,9 @@ const RELEASE_15: &str = "0eefb864";
 const RELEASE_16: &str = "548223e5";
 const EARLY_17: &str = "1d28efbd";
 const RELEASE_17: &str = "d85b32f3";
+pub(crate) const EARLY_18: &str = "1241add2";
 
-fn fixture(release: &str, name: &str) -> PathBuf {
+pub(crate) fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(release).join(name)
 }
 
@@ -137,9 +138,14 @@ fn the_directory_of_release_17_opens_whole() {
     opens_with_its_old_copy(RELEASE_17);
 }
 
+#[test]
+fn the_directory_of_release_18_opens_whole() {
+    opens_with_its_old_copy(EARLY_18);
+}
+
 fn opens_with_its_old_copy(release: &str) {
     let mut cluster = opened_whole(release);
-    let level = if [EARLY_17, RELEASE_17].contains(&release) { 4 } else { 3 };
+    let level = if [EARLY_17, RELEASE_17, EARLY_18].contains(&release) { 4 } else { 3 };
     assert_eq!(cluster.status(1)["level"], level);
     // An entry after the snapshot has loaded this script.
     Client::new(cluster.port(1))
@@ -187,7 +193,7 @@ fn a_backup_of_each_format_opens_whole() {
     [
         RELEASE_3, RELEASE_4, RELEASE_5, RELEASE_6, RELEASE_7, RELEASE_8, RELEASE_9, RELEASE_10,
         RELEASE_11, RELEASE_12, RELEASE_13, RELEASE_14, RELEASE_15, RELEASE_16, EARLY_17,
-        RELEASE_17,
+        RELEASE_17, EARLY_18,
     ]
     .into_iter()
     .for_each(backups_open_whole);
