@@ -28,7 +28,7 @@ pub fn line(sentence: &str, news: &[String]) -> String {
 /// the server.
 ///
 /// It says nothing, unless the states come from a model [`with_monitor`](crate::with_monitor). The path
-/// of a [`Run`](super::Run) comes from such a model.
+/// of a [`Run`](crate::search::Run) comes from such a model.
 pub fn news(scenario: &Scenario, before: &State, after: &State) -> Vec<String> {
     let mut news: Vec<String> = Vec::new();
     let mut is_marked = false;
