@@ -29,7 +29,7 @@ const WALK3: Scenario = Scenario {
     voters: group(&[0, 1, 2]),
     params: FINE,
     ticks: 200,
-    steps: 400_000,
+    steps: 1_000_000,
     ..WALK
 };
 
