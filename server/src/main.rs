@@ -113,6 +113,7 @@ fn main() -> ExitCode {
 
     let line = parse(arguments).unwrap_or_else(|error| error.exit());
     serve::memory::share_arenas();
+    serve::memory::keep_freed_memory();
     start_logging(&line);
     run_to_the_end(line.command)
 }

@@ -19,6 +19,9 @@ pub(crate) const LONGEST_REPLY: usize = 64 << 20;
 /// Takes the place of a reply that does not fit.
 pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is too long: ask for less at a time";
 
+/// The most bytes around a string: its length, and two ends of a line.
+const BULK_FRAMING: usize = 16;
+
 /// Replies to a client, one after the other.
 #[derive(Default, Debug)]
 pub(crate) struct RespReplies {
@@ -69,8 +72,8 @@ impl RespReplies {
 
     /// A string of so many bytes, which `append` adds.
     pub(crate) fn bulk_with(&mut self, length: usize, append: impl FnOnce(&mut Vec<u8>)) {
+        self.bytes.reserve(length + BULK_FRAMING);
         self.length_line('$', length);
-        self.bytes.reserve(length + 2);
         append(&mut self.bytes);
         self.bytes.extend_from_slice(b"\r\n");
     }

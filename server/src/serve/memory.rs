@@ -39,6 +39,13 @@ pub(crate) fn share_arenas() {
     }
 }
 
+/// Has glibc keep 16 MiB of freed memory in each arena. It would otherwise return the copies of a long request to
+/// the system, and fault their pages in again for the next one. Its limit is twice the largest block that was
+/// freed so far: see `M_MMAP_THRESHOLD` in mallopt(3).
+pub(crate) fn keep_freed_memory() {
+    std::hint::black_box(Vec::<u8>::with_capacity(8 << 20));
+}
+
 /// The memory that the process uses, or 0 if the system does not tell.
 pub(super) fn resident() -> u64 {
     quorate_memory::resident_memory().unwrap_or(0)

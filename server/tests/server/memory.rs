@@ -168,3 +168,25 @@ fn a_transaction_has_a_limit() {
     let beginnings = ["+OK", "+QUEUED", "-ERR the transaction is too long", "-EXECABORT", ":0"];
     assert!(replies.iter().zip(beginnings).all(|(it, start)| it.starts_with(start)), "{replies:?}");
 }
+
+/// Counts faults of pages, because they do not depend on the machine's speed.
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn long_requests_reuse_the_memory_of_earlier_ones() {
+    const PAGES: u64 = 250;
+    let cluster = Cluster::found("reuse", &[1]);
+    let mut client = Client::new(cluster.port(1));
+    let set = format!("SET a {}", "x".repeat(4_096 * PAGES as usize));
+    let faults = || -> u64 {
+        let figures = std::fs::read_to_string(format!("/proc/{}/stat", cluster.process_id(1)));
+        figures.unwrap().split(' ').nth(9).unwrap().parse().unwrap()
+    };
+
+    let mut counts = [0; 21].map(|_| {
+        let before = faults();
+        assert_eq!(client.insist(&set), "+OK");
+        faults() - before
+    });
+    counts.sort_unstable();
+    assert!(counts[10] < PAGES, "{counts:?}");
+}
