@@ -237,6 +237,13 @@ impl<S: State> Replica<S> {
             RequestTask(task).outcome().await?.ok()?;
         }
 
+        // A task would double the cost of a read, so the first attempt usually has none.
+        if let Some(_admitted) = self.handle().shared.reads.risk_parking()
+            && self.handle().read(level).await.is_ok()
+        {
+            return Some(());
+        }
+
         let handles = Arc::clone(&self.handles);
         let request = Box::pin(async move { handles.public.catch_up(level).await });
         detached(request).await?.ok()

@@ -92,6 +92,20 @@ async fn parked_and_dropped_calls_leave_room_for_others() -> Outcome {
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+async fn more_parked_reads_than_the_limit_leave_room_for_others() -> Outcome {
+    let (_cluster, nodes) = three_sums(Limits { waiting_reads: 4, ..Limits::default() }).await;
+    let leader = &nodes[0];
+    leader.write("a".into()).await?;
+
+    let parked = Vec::from_iter((0..10).map(|_| park(leader.read(|sum| sum.0))));
+    assert_eq!(leader.read(|sum| sum.0).await?, 1);
+    for read in parked {
+        assert_eq!(read.await?, 1);
+    }
+    Ok(())
+}
+
 /// The followers get the parked command, but their leader never hears of that.
 #[tokio::test(start_paused = true)]
 async fn a_parked_write_at_a_deposed_leader_is_applied_once_and_frees_its_number() -> Outcome {

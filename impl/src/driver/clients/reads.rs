@@ -87,6 +87,8 @@ pub(crate) struct ReadPath {
     readers: mpsc::Sender<WaitingReader>,
     /// One permit for each read that may wait.
     room: Arc<Semaphore>,
+    /// See [`ReadPath::risk_parking`].
+    parking: Arc<Semaphore>,
     most: usize,
     /// The last entry of a lost snapshot. Until the machine has applied it, its state may be partial.
     pub(crate) lost: Option<Index>,
@@ -103,8 +105,16 @@ impl ReadPath {
     ) -> (ReadPath, mpsc::Receiver<WaitingReader>) {
         let (readers, queue) = mpsc::channel(most.max(1));
         let room = Arc::new(Semaphore::new(most));
+        let parking = Arc::new(Semaphore::new(most / 2));
         let (_, earlier) = watch::channel(EarlierReads::UpTo(Index::ZERO));
-        (ReadPath { clock, published, applied, readers, room, most, lost: None, earlier }, queue)
+        let lost = None;
+        (ReadPath { clock, published, applied, readers, room, parking, most, lost, earlier }, queue)
+    }
+
+    /// Admits a read that its caller may stop polling, and that would then keep its room. Such reads get at most
+    /// half of the room, so they cannot shut others out.
+    pub(crate) fn risk_parking(&self) -> Option<SemaphorePermit<'_>> {
+        self.parking.try_acquire().ok()
     }
 
     /// Waits until the state machine is as fresh as `level` demands. Returns an index that it has applied.
