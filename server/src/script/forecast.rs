@@ -164,15 +164,15 @@ impl ScriptForecast {
         Some(ScriptForecast { calls: calls.into(), result: result.into() })
     }
 
-    /// The keys that the calls name.
-    pub(super) fn keys(&self) -> impl Iterator<Item = Text<'_>> {
+    /// What the calls ask of the store.
+    pub(super) fn operations(&self) -> impl Iterator<Item = StoreOperation<'_>> {
         let mut rest = &self.calls[..];
         let calls = std::iter::from_fn(move || {
             let call: ForecastCall<'_>;
             (call, rest) = postcard::take_from_bytes(rest).ok()?;
             Some(call)
         });
-        calls.filter_map(|call| call.operation()?.keys()).flatten()
+        calls.filter_map(|call| call.operation())
     }
 
     /// Makes the calls, and returns the script's result if each gets the same reply again.

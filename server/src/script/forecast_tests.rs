@@ -43,7 +43,10 @@ fn compare_within(slice: Duration, script: &str, jobs: &[&str], size: usize) -> 
     let mut data = Data::default();
     let load = format!("SCRIPT|LOAD|{script}");
     let keys = "SET n 5 PX 900;HSET h b 1 a 2;SETRANGE long 9000 x;MSET to-n n to-to-n to-n";
-    for setup in keys.split(';').chain([&load[..]]) {
+    let fields: String = (0..100).map(|number| format!(" f{number} {number}")).collect();
+    let large =
+        format!("HSET large{fields};PEXPIRE large 900;HSET large heavy {}", "1".repeat(5_000));
+    for setup in keys.split(';').chain(large.split(';')).chain([&load[..]]) {
         attempt_on(&mut data, TERMS, setup);
     }
     let by_digest = format!("EVALSHA|{}", sha1(script.as_bytes()));
@@ -106,6 +109,20 @@ fn scripts_on_undeclared_keys_need_none_either_unless_they_follow_a_long_chain()
 }
 
 #[test]
+fn scripts_on_some_fields_of_a_large_hash_need_none_either() {
+    for script in [
+        "return redis.call('hincrby', KEYS[1], ARGV[1], 1)",
+        "return {redis.call('hdel', KEYS[1], ARGV[1]), redis.call('exists', KEYS[1]), redis.call('pttl', KEYS[1])}",
+        "return redis.call('hmget', 'large', ARGV[1], 'f9')",
+    ] {
+        let jobs = ["RUN|1|large|f1", "RUN|1|large|new", "HINCRBY large f2 5;RUN|1|large|f2"];
+        for size in [1, 64] {
+            assert_eq!(compare(script, &jobs.repeat(4), size), (0, 0), "{script}");
+        }
+    }
+}
+
+#[test]
 fn a_long_script_gets_forecasts_once_the_worker_has_compiled_it() {
     let padding = "x".repeat(40_000);
     let jobs = ["SHA|1|n"; 30];
@@ -123,7 +140,7 @@ fn only_a_new_script_is_compiled_when_it_is_loaded() {
 
 #[test]
 fn a_wrong_forecast_leaves_no_trace_and_its_script_pauses() {
-    for call in ["'strlen', 'long'", "'dbsize'"] {
+    for call in ["'strlen', 'long'", "'dbsize'", "'hlen', 'large'", "'hstrlen', 'large', 'heavy'"] {
         let script = format!("return {{redis.call('incr', KEYS[1]), redis.call({call})}}");
         assert_eq!(compare(&script, &["RUN|1|own"; 18], 1), (18, 2));
     }

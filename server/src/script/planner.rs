@@ -1,10 +1,11 @@
 //! Chooses the scripts of a group that get a forecast (`forecast.rs`), and collects their keys.
 //!
-//! The worker first gets the declared keys. If its forecasts name other keys that exist, it gets those too, and
-//! forecasts the group again.
+//! The worker first gets the declared keys. If its forecasts name other keys that exist, or fields of a large hash,
+//! it gets those too, and forecasts the group again.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::hash::BuildHasher;
 
 use serde_bytes::Bytes;
 
@@ -149,6 +150,8 @@ struct GroupPlan<'a> {
     sources: HashMap<(Text<'a>, bool), Option<usize>>,
     /// By database and key: whether the worker will know the key after the steps so far.
     keys: HashMap<(u8, Cow<'a, [u8]>), bool>,
+    /// A hash code for each field of a large hash that a step has named. A collision only spoils a forecast.
+    fields: HashSet<u64>,
     /// The bytes of all commands and sources so far.
     bytes: usize,
 }
@@ -171,6 +174,7 @@ impl<'a> GroupPlan<'a> {
             planned: Vec::new(),
             sources: HashMap::new(),
             keys: HashMap::new(),
+            fields: HashSet::new(),
             bytes: 0,
         }
     }
@@ -186,7 +190,7 @@ impl<'a> GroupPlan<'a> {
     fn forecast(&mut self, engine: &mut dyn ScriptEngine) -> Vec<Option<ScriptForecast>> {
         let mut forecasts = engine.forecast(self.request.clone());
         for _ in 0..MOST_REPEATS {
-            if !self.add_undeclared_keys(&forecasts) {
+            if !self.add_undeclared(&forecasts) {
                 break;
             }
             forecasts = engine.forecast(self.request.clone());
@@ -194,18 +198,29 @@ impl<'a> GroupPlan<'a> {
         forecasts
     }
 
-    /// Copies the further keys that these forecasts name. Returns whether the worker has missed one.
-    fn add_undeclared_keys(&mut self, forecasts: &[Option<ScriptForecast>]) -> bool {
+    /// Copies the further keys and fields that these forecasts name. Returns whether the worker has missed one.
+    fn add_undeclared(&mut self, forecasts: &[Option<ScriptForecast>]) -> bool {
         let before = self.request.excerpt.bytes();
         for (at, forecast) in forecasts.iter().enumerate().take(self.planned.len()) {
             let database = self.planned[at].database;
-            for key in forecast.iter().flat_map(ScriptForecast::keys).take(MOST_KEYS) {
-                if self.has_room() {
-                    self.add_key(database, key.to_vec().into());
+            let operations = forecast.iter().flat_map(ScriptForecast::operations);
+            for (key, field) in operations.flat_map(|it| it.keys_and_fields()).take(MOST_KEYS) {
+                if self.has_room() && self.add_key(database, key.to_vec().into()) {
+                    self.add_field(database, key, field);
                 }
             }
         }
         self.request.excerpt.bytes() > before
+    }
+
+    /// Copies a field of a large hash, unless an earlier step has named it.
+    fn add_field(&mut self, database: u8, key: &[u8], field: Option<Text<'_>>) {
+        if let Some(name) = field
+            && DataExcerpt::lacks_fields(self.data, database, key)
+            && self.fields.insert(self.fields.hasher().hash_one((database, key, name)))
+        {
+            self.request.excerpt.add_field(self.data, database, key, name);
+        }
     }
 
     fn add_job(&mut self, job: &'a ScriptJob, planner: &mut ForecastPlanner) {
@@ -227,6 +242,9 @@ impl<'a> GroupPlan<'a> {
                     let keys = write.keys().unwrap_or_default();
                     let is_known = self.add_keys(database, &keys, is_short);
                     if is_known {
+                        for (key, field) in write.keys_and_fields().into_iter().take(MOST_KEYS) {
+                            self.add_field(database, key, field);
+                        }
                         self.request.steps.push((database, ForecastStep::Write(write)));
                     }
                 }

@@ -250,8 +250,8 @@ impl Connection {
 
         match (name, arguments) {
             ("PUBSUB|NUMPAT", _) => {
-                let others = elsewhere.patterns.iter().map(EncodedTopic::decode);
-                reply.integer(BTreeSet::from_iter(others.chain(own.patterns())).len() as i64);
+                let others = Vec::from_iter(elsewhere.patterns.iter().map(EncodedTopic::decode));
+                reply.integer(own.count_patterns_with(&others) as i64);
             }
             ("PUBSUB|NUMSUB", channels) => {
                 reply.array(2 * channels.len());

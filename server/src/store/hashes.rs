@@ -113,6 +113,18 @@ impl Fields {
         self.records.get(name).map(KeyRecord::field_value)
     }
 
+    pub(super) fn any_name(&self) -> Option<&[u8]> {
+        self.records.draw(0).map(KeyRecord::key)
+    }
+
+    /// A hash that has only this field, and shares its memory.
+    pub(super) fn only(&self, name: &[u8]) -> Option<Fields> {
+        let field = self.records.get(name)?;
+        let mut records = RecordSet::default();
+        records.insert(field.clone());
+        Some(Fields { records, bytes: field.weight(), ..*self })
+    }
+
     fn remove(&mut self, name: &[u8]) -> bool {
         let Some(freed) = self.records.get(name).map(KeyRecord::weight) else { return false };
         self.bytes -= freed;

@@ -178,6 +178,35 @@ impl<'a> Op<'a> {
         }
     }
 
+    /// Each key that the operation names, once for each field that it names there.
+    pub(crate) fn keys_and_fields(&self) -> SmallVec<(Text<'a>, Option<Text<'a>>), 2> {
+        match (&self.keys().unwrap_or_default()[..], &self.fields()[..]) {
+            ([key], fields @ [_, ..]) => fields.iter().map(|name| (*key, Some(*name))).collect(),
+            (keys, _) => keys.iter().map(|key| (*key, None)).collect(),
+        }
+    }
+
+    /// The fields that the operation names, if it concerns a hash.
+    fn fields(&self) -> KeyNames<'a> {
+        match self {
+            Op::ReadHash { read, .. } => match read {
+                HashRead::Get(name) | HashRead::Exists(name) | HashRead::Length(name) => {
+                    [*name].into()
+                }
+                HashRead::GetSome(names) => names[..].into(),
+                _ => KeyNames::new(),
+            },
+            Op::WriteHash { write, .. } => match write {
+                HashWrite::Set { pairs, .. } => pairs.iter().map(|(name, _)| *name).collect(),
+                HashWrite::Delete(names) => names[..].into(),
+                HashWrite::SetIfAbsent(name, _)
+                | HashWrite::Increment(name, _)
+                | HashWrite::IncrementFloat(name, _) => [*name].into(),
+            },
+            _ => KeyNames::new(),
+        }
+    }
+
     /// The keys that the operation reads or changes for a client. `None` stands for all.
     pub(crate) fn keys(&self) -> Option<KeyNames<'a>> {
         Some(match self {

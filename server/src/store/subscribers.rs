@@ -106,6 +106,12 @@ impl Subscribers {
         lock(&self.topics).patterns.keys().cloned().collect()
     }
 
+    /// The number of different patterns, together with these. They must differ from each other.
+    pub(crate) fn count_patterns_with(&self, others: &[Topic]) -> usize {
+        let own = &lock(&self.topics).patterns;
+        own.len() + others.iter().filter(|it| !own.contains_key(*it)).count()
+    }
+
     /// The number of subscribers of a channel, not counting patterns.
     pub(crate) fn of_channel(&self, channel: &[u8]) -> usize {
         lock(&self.topics).channels.get(channel).map_or(0, Inboxes::len)
