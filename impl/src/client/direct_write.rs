@@ -15,7 +15,7 @@ use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::pending::Recipient;
 use crate::machine::sessions::pieces::PIECE;
-use crate::machine::sessions::{command_length, named};
+use crate::machine::sessions::{command_length, into_named};
 use crate::storage::record::Payload;
 
 type WriteOutcome = Result<Applied, ProposeError>;
@@ -83,7 +83,7 @@ impl DirectWrite {
         let Some((session, name)) = node.shared.sessions.try_name() else { return Err(command) };
 
         let number = OpenNumber { session, serial: name.serial };
-        let entry = named(name, &command);
+        let entry = into_named(name, command);
         let (caller, first_attempt) = oneshot::channel();
         let mut awaited = AwaitedOutcome(Some(SentCommand {
             number,

@@ -66,7 +66,7 @@ impl Handle {
     /// [`ProposeError`] says whether the command may have been applied, and what to do next.
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Applied, ProposeError> {
         let _in_flight = self.shared.proposer.begin_write()?;
-        let entry = sessions::plain(&command.into());
+        let entry = sessions::plain(command.into());
         self.propose_entry(entry, &BegunCommand::default(), None).await
     }
 

@@ -99,8 +99,7 @@ impl Handle {
     ) -> Result<Applied, ProposeError> {
         use ProposeError::{HandingOver, Lost, Overloaded};
 
-        let entry = sessions::plain(&command);
-        drop(command);
+        let entry = sessions::plain(command);
         loop {
             match self.propose_entry(entry.clone(), &BegunCommand::default(), Some(term)).await {
                 Err(HandingOver | Lost | Overloaded) => sleep(PAUSE).await,

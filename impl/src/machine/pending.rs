@@ -13,7 +13,7 @@ use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions::{command_end, command_length, is_known, pieces};
 use crate::runtime::limits::Limits;
-use crate::storage::record::{Payload, joined};
+use crate::storage::record::Payload;
 
 /// Takes the outcome of a proposal. If it is dropped instead, the outcome is unknown.
 pub(crate) enum Recipient {
@@ -124,7 +124,7 @@ impl Stamper {
     fn stamp(&self, entry: Payload) -> Result<Payload, Payload> {
         let Some(end) = command_end(&entry) else { return Ok(entry) };
         let Some(stamp) = self.0() else { return Err(entry) };
-        Ok(joined(&[&entry[..end], &stamp, &entry[end..]]))
+        Ok([&entry[..end], &stamp, &entry[end..]].concat().into())
     }
 }
 

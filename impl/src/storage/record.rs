@@ -11,20 +11,6 @@ use crate::storage::state::StateBytes;
 /// The bytes of a command. Clones share the same memory.
 pub type Payload = Arc<[u8]>;
 
-/// The parts, one after the other. A vector on the way would cost a second allocation and a second copy.
-pub(crate) fn joined(parts: &[&[u8]]) -> Payload {
-    let length = parts.iter().map(|part| part.len()).sum();
-    let mut payload: Payload = std::iter::repeat_n(0, length).collect();
-
-    let bytes = Arc::make_mut(&mut payload);
-    let mut start = 0;
-    for part in parts {
-        bytes[start..start + part.len()].copy_from_slice(part);
-        start += part.len();
-    }
-    payload
-}
-
 /// A log entry with its content.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {

@@ -241,7 +241,7 @@ impl Samples {
         let piece = Piece { first: None, offset: 0, is_last: false, bytes: text };
         let last = Piece { first: Some(Index(300)), offset: 4, is_last: true, bytes: text };
         for (kind, bytes, request) in [
-            ("Plain", envelope::plain(text), LoggedRequest::Plain(text)),
+            ("Plain", envelope::plain(text.to_vec()), LoggedRequest::Plain(text)),
             ("Named", envelope::named(name, text), LoggedRequest::Named(name, text)),
             ("Open", envelope::open(), LoggedRequest::Open),
             ("Close", envelope::close(session), LoggedRequest::Close(session)),

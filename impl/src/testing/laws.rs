@@ -61,7 +61,7 @@ pub fn entry(bytes: &[u8]) -> bool {
     let is_read = request.is_some();
     if let Some(request) = request {
         let written = match request {
-            LoggedRequest::Plain(command) => envelope::plain(command),
+            LoggedRequest::Plain(command) => envelope::plain(command.to_vec()),
             LoggedRequest::Named(name, command) => envelope::named(name, command),
             LoggedRequest::Open => envelope::open(),
             LoggedRequest::Close(session) => envelope::close(session),

@@ -7,7 +7,7 @@ use super::pieces::Piece;
 use super::{CommandName, SessionId};
 use crate::machine::level::ClusterLevel;
 use crate::peers::founding::FoundingId;
-use crate::storage::record::{Payload, joined};
+use crate::storage::record::Payload;
 
 /// The meaning of a log entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,24 +52,31 @@ pub(super) const NAMED_TRAILER: usize = 3 * 8 + 1;
 const PIECE_TRAILER: usize = 2 * 8 + 1;
 
 /// Encodes a command without a session.
-pub(crate) fn plain(command: &[u8]) -> Payload {
-    joined(&[command, &[PLAIN]])
+pub(crate) fn plain(command: Vec<u8>) -> Payload {
+    with_trailer(command, &[], PLAIN)
 }
 
 /// Encodes a command of a session.
 pub(crate) fn named(name: CommandName, command: &[u8]) -> Payload {
+    let mut bytes = Vec::with_capacity(command.len() + NAMED_TRAILER);
+    bytes.extend_from_slice(command);
+    into_named(name, bytes)
+}
+
+/// Like [`named`], with one copy less.
+pub(crate) fn into_named(name: CommandName, command: Vec<u8>) -> Payload {
     let CommandName { session, serial, open_from } = name;
-    with_trailer(command, [session.0, serial, open_from], NAMED)
+    with_trailer(command, &[session.0, serial, open_from], NAMED)
 }
 
 /// Encodes the request to open a session.
 pub(crate) fn open() -> Payload {
-    joined(&[&[OPEN]])
+    with_trailer(Vec::new(), &[], OPEN)
 }
 
 /// Encodes the request to close a session.
 pub(crate) fn close(session: SessionId) -> Payload {
-    with_trailer(&[], [session.0], CLOSE)
+    with_trailer(Vec::new(), &[session.0], CLOSE)
 }
 
 /// Encodes a piece of a long entry.
@@ -77,27 +84,27 @@ pub(crate) fn piece(piece: Piece<'_>) -> Payload {
     let Piece { first, offset, is_last, bytes } = piece;
     let first = first.unwrap_or(Index::ZERO);
     let kind = if is_last { LAST_PIECE } else { PIECE };
-    with_trailer(bytes, [first.0, offset], kind)
+    with_trailer(bytes.to_vec(), &[first.0, offset], kind)
 }
 
 /// Encodes the request to raise the level.
 pub(crate) fn rise(level: ClusterLevel) -> Payload {
-    with_trailer(&[], [level.to_number()], RISE)
+    with_trailer(Vec::new(), &[level.to_number()], RISE)
 }
 
 /// Encodes the first state of a typed value.
 pub(crate) fn first_state(state: &[u8]) -> Payload {
-    joined(&[state, FIRST_STATE])
+    [state, FIRST_STATE].concat().into()
 }
 
 /// Encodes an entry of the comparison. It needs the library's level 2 or 3.
 pub(crate) fn comparison(entry: &[u8]) -> Payload {
-    joined(&[entry, &[COMPARISON]])
+    with_trailer(entry.to_vec(), &[], COMPARISON)
 }
 
 /// Encodes the id that a cluster should adopt. It needs the library's level 3.
 pub(crate) fn founding(id: FoundingId) -> Payload {
-    with_trailer(&[], [id.0.get()], FOUNDING)
+    with_trailer(Vec::new(), &[id.0.get()], FOUNDING)
 }
 
 /// The bytes that [`comparison`] has encoded. `None` for any other entry.
@@ -119,8 +126,13 @@ pub(crate) fn command_end(entry: &[u8]) -> Option<usize> {
     }
 }
 
-fn with_trailer<const N: usize>(command: &[u8], numbers: [u64; N], kind: u8) -> Payload {
-    joined(&[command, numbers.map(u64::to_le_bytes).as_flattened(), &[kind]])
+fn with_trailer(mut command: Vec<u8>, numbers: &[u64], kind: u8) -> Payload {
+    command.reserve_exact(numbers.len() * 8 + 1);
+    for number in numbers {
+        command.extend_from_slice(&number.to_le_bytes());
+    }
+    command.push(kind);
+    command.into()
 }
 
 /// The length of the command in the bytes of an entry.
@@ -193,7 +205,7 @@ mod tests {
     #[test]
     fn every_request_survives_encoding() {
         let name = CommandName { session: SessionId(7), serial: u64::MAX, open_from: 3 };
-        assert_eq!(read(&plain(b"go")), Some(LoggedRequest::Plain(b"go")));
+        assert_eq!(read(&plain(b"go".to_vec())), Some(LoggedRequest::Plain(b"go")));
         assert_eq!(read(&named(name, b"go")), Some(LoggedRequest::Named(name, b"go")));
         assert_eq!(read(&open()), Some(LoggedRequest::Open));
         assert_eq!(read(&close(SessionId(9))), Some(LoggedRequest::Close(SessionId(9))));

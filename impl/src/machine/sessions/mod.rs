@@ -23,8 +23,8 @@ use tracing::info;
 
 use self::envelope::{LoggedRequest, read};
 pub(crate) use self::envelope::{
-    close, command_end, command_length, comparison, comparison_in, first_state, founding, is_known,
-    named, open, piece, plain, rise,
+    close, command_end, command_length, comparison, comparison_in, first_state, founding,
+    into_named, is_known, named, open, piece, plain, rise,
 };
 use self::long_answers::LongAnswers;
 use self::pieces::{Pieces, UnfinishedCommands};

@@ -228,17 +228,17 @@ mod tests {
     #[test]
     fn a_command_in_pieces_is_applied_whole() {
         for length in [PIECE, PIECE + 1, 3 * PIECE - 1, 3 * PIECE] {
-            let (entry, mut log) = (plain(&vec![7; length]), Log::begin());
+            let (entry, mut log) = (plain(vec![7; length]), Log::begin());
             let pieces: Vec<Piece<'_>> = cut(&entry).collect();
             assert_eq!(log.log(None, &pieces[..1]), Ok(Vec::new()));
-            assert_eq!(log.apply(&plain(&[1])), applied(1));
+            assert_eq!(log.apply(&plain(vec![1])), applied(1));
             assert_eq!(log.log(Some(Index(1)), &pieces[1..]), applied(length));
         }
     }
 
     #[test]
     fn a_snapshot_contains_the_pieces_of_incomplete_commands() {
-        let (entry, mut log) = (plain(&vec![7; 3 * PIECE]), Log::begin());
+        let (entry, mut log) = (plain(vec![7; 3 * PIECE]), Log::begin());
         let pieces: Vec<Piece<'_>> = cut(&entry).collect();
         assert_eq!(log.log(None, &pieces[..2]), Ok(Vec::new()));
         let (state, mut restored) = (log.snapshot(), Log::begin());
@@ -250,12 +250,12 @@ mod tests {
 
     #[test]
     fn an_abandoned_command_is_discarded() {
-        let (entry, mut log) = (plain(&vec![7; 2 * PIECE]), Log::begin());
+        let (entry, mut log) = (plain(vec![7; 2 * PIECE]), Log::begin());
         let pieces: Vec<Piece<'_>> = cut(&entry).collect();
         let empty = log.snapshot();
         assert_eq!(log.log(None, &pieces[..1]), Ok(Vec::new()));
         log.last += PATIENCE;
-        assert_eq!(log.apply(&plain(&[1])), applied(1));
+        assert_eq!(log.apply(&plain(vec![1])), applied(1));
         assert_eq!(log.snapshot(), empty);
         assert_eq!(log.log(Some(Index(1)), &pieces[1..]), Err(ProposeError::Overloaded));
     }
@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn gaps_and_nested_pieces_are_refused() {
-        let (entry, mut log) = (plain(&vec![7; 3 * PIECE]), Log::begin());
+        let (entry, mut log) = (plain(vec![7; 3 * PIECE]), Log::begin());
         let pieces: Vec<Piece<'_>> = cut(&entry).collect();
         assert_eq!(log.log(None, &pieces[..1]), Ok(Vec::new()));
         assert_eq!(log.log(Some(Index(1)), &pieces[2..3]), Err(ProposeError::Unreadable));

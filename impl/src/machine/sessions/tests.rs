@@ -84,7 +84,7 @@ fn written(script: &Script) -> Vec<(Vec<(EntryId, Payload)>, bool)> {
             SessionId(opened.get(nth).copied().unwrap_or(1_000 + nth as u64))
         };
         let payload = match *entry {
-            Entry::Plain(command) => plain(&[command]),
+            Entry::Plain(command) => plain(vec![command]),
             Entry::Open => {
                 opened.push(index);
                 open()
@@ -400,7 +400,7 @@ fn a_machine_that_omits_a_response_is_an_error() {
         }
     }
     let mut layer = Sessions::new(Silent, LIMITS);
-    let entry = (EntryId { term: Term(1), index: Index(1) }, &*plain(&[1]));
+    let entry = (EntryId { term: Term(1), index: Index(1) }, &*plain(vec![1]));
     let wrong = layer.apply(&[entry]).expect_err("a response is missing");
     assert_eq!(
         wrong.to_string(),
@@ -413,7 +413,7 @@ fn a_machine_that_omits_a_response_is_an_error() {
 #[test]
 fn an_entry_of_an_unknown_format_is_an_error() {
     let id = |index| EntryId { term: Term(1), index: Index(index) };
-    let (known, unknown) = (plain(b"go"), &b"go\x63"[..]);
+    let (known, unknown) = (plain(b"go".to_vec()), &b"go\x63"[..]);
     let in_pieces =
         envelope::piece(pieces::Piece { first: None, offset: 0, is_last: true, bytes: unknown });
     for entry in [unknown, &*in_pieces] {

@@ -233,7 +233,7 @@ fn no_stop_at_a_command_quotes_its_data() {
 #[test]
 fn only_a_command_of_an_earlier_release_is_applied_in_part() -> Result<(), String> {
     let flat = json!({"Flat": {"name": "a", "city": "b"}});
-    let command = plain(&stored(CborForm::Compact, b"QTC1".to_vec(), &flat));
+    let command = plain(stored(CborForm::Compact, b"QTC1".to_vec(), &flat));
     let is_applied_after = |earlier: &[&[u8]]| {
         let entries = earlier.iter().copied().chain([&command[..]]).map(|it| (EntryId::ZERO, it));
         let mut node = Sessions::new(TypedMachine::<Shop>::default(), SessionLimits::default());
