@@ -123,6 +123,25 @@ fn scripts_on_some_fields_of_a_large_hash_need_none_either() {
 }
 
 #[test]
+fn a_script_may_name_each_of_many_fields_twice() {
+    let script = "for i = 1, 60 do redis.call('hset', KEYS[1], 'f' .. i, redis.call('hget', KEYS[1], 'f' .. i) or 0) end";
+    assert_eq!(compare(script, &["RUN|1|large"; 3], 1), (0, 0));
+}
+
+#[test]
+fn a_script_that_reads_a_whole_large_hash_keeps_its_forecasts_for_small_ones() {
+    let jobs = ["RUN|1|large", "RUN|1|h", "RUN|1|h"].repeat(5);
+    for call in ["hgetall", "hlen"] {
+        for size in [1, 64] {
+            assert_eq!(
+                compare(&format!("return redis.call('{call}', KEYS[1])"), &jobs, size),
+                (5, 0)
+            );
+        }
+    }
+}
+
+#[test]
 fn a_long_script_gets_forecasts_once_the_worker_has_compiled_it() {
     let padding = "x".repeat(40_000);
     let jobs = ["SHA|1|n"; 30];
@@ -140,7 +159,7 @@ fn only_a_new_script_is_compiled_when_it_is_loaded() {
 
 #[test]
 fn a_wrong_forecast_leaves_no_trace_and_its_script_pauses() {
-    for call in ["'strlen', 'long'", "'dbsize'", "'hlen', 'large'", "'hstrlen', 'large', 'heavy'"] {
+    for call in ["'strlen', 'long'", "'dbsize'", "'hstrlen', 'large', 'heavy'"] {
         let script = format!("return {{redis.call('incr', KEYS[1]), redis.call({call})}}");
         assert_eq!(compare(&script, &["RUN|1|own"; 18], 1), (18, 2));
     }

@@ -27,6 +27,8 @@ const MOST_BYTES: usize = 256 << 10;
 /// A command with more keys or bytes is left out. A longer source is not sent.
 const MOST_KEYS: usize = 64;
 const LONGEST_COMMAND: usize = 32 << 10;
+/// The planner follows so many mentions of keys and fields in one forecast. A script often names a key again.
+const MOST_MENTIONS: usize = 4 * MOST_KEYS;
 /// For so many runs, a script gets no forecast after a wrong one, and at most.
 const PAUSE_RUNS: u32 = 8;
 const LONGEST_PAUSE_RUNS: u32 = 1_024;
@@ -84,6 +86,9 @@ impl ForecastPlanner {
         }
 
         for (script, forecast) in planned.iter().zip(forecasts) {
+            if script.reads_large_hash {
+                continue;
+            }
             if forecast.is_none() {
                 self.note_miss(&digests[script.source]);
             }
@@ -162,6 +167,8 @@ struct PlannedScript {
     position: usize,
     source: usize,
     database: u8,
+    /// It reads more of a hash than the worker has. Its forecast is dropped, and its other runs keep theirs.
+    reads_large_hash: bool,
 }
 
 impl<'a> GroupPlan<'a> {
@@ -204,7 +211,14 @@ impl<'a> GroupPlan<'a> {
         for (at, forecast) in forecasts.iter().enumerate().take(self.planned.len()) {
             let database = self.planned[at].database;
             let operations = forecast.iter().flat_map(ScriptForecast::operations);
-            for (key, field) in operations.flat_map(|it| it.keys_and_fields()).take(MOST_KEYS) {
+            let operations = Vec::from_iter(operations.take(MOST_MENTIONS));
+
+            let is_partial = |key: Text<'_>| DataExcerpt::lacks_fields(self.data, database, key);
+            self.planned[at].reads_large_hash |=
+                operations.iter().filter_map(StoreOperation::whole_hash).any(is_partial);
+
+            let mentions = operations.iter().flat_map(StoreOperation::keys_and_fields);
+            for (key, field) in mentions.take(MOST_MENTIONS) {
                 if self.has_room() && self.add_key(database, key.to_vec().into()) {
                     self.add_field(database, key, field);
                 }
@@ -259,6 +273,7 @@ impl<'a> GroupPlan<'a> {
                             position,
                             source,
                             database,
+                            reads_large_hash: false,
                         });
                     }
                     forecasts.scripts.push_back(None);

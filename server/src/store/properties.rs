@@ -186,6 +186,14 @@ impl<'a> Op<'a> {
         }
     }
 
+    /// The key of a read that depends on all fields of a hash.
+    pub(crate) fn whole_hash(&self) -> Option<Text<'a>> {
+        match self {
+            Op::ReadHash { key, .. } if self.fields().is_empty() => Some(*key),
+            _ => None,
+        }
+    }
+
     /// The fields that the operation names, if it concerns a hash.
     fn fields(&self) -> KeyNames<'a> {
         match self {
