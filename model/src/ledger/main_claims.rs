@@ -26,7 +26,7 @@ const MAIN_CLAIMS: [MainClaim; 4] = [
     MainClaim {
         topic: "Election safety",
         claim: Claim::ElectionSafety,
-        bounds: "three fixed voters in three terms, four in two terms, and each change of voters among three servers in two terms",
+        bounds: "three fixed voters in three terms, four in two terms, and each change of voters among three servers in two terms. About half of these changes put the claim at stake",
         scope: "terms and membership changes",
     },
     MainClaim {
@@ -60,7 +60,8 @@ const ANY_NETWORK: &str = "
 The network delays, reorders, repeats and loses any number of messages, any server campaigns, and any server crashes any number of times.
 But n0 already leads term 1, and no client sends a command. Servers forget old times, which can hide a bug. Where there are clocks, they stop after one election timeout, so **a server that restarts after their first tick never votes again**.
 
-`.ci/long actor-any-network` repeats [these searches](model/actors/README.md#any-network). Further ones add one feature each, such as snapshots or a command. None has five servers or a read by Read-Index.
+To repeat one of [these searches](model/actors/README.md#any-network), name it and a claim: `cargo run -p quorate-actors -- any-network-third ElectionSafety`. Add a bug, such as `VotesTwice`, to watch it fail.
+`.ci/long actor-any-network` repeats them all. Further ones add one feature each, such as snapshots or a command. None has five servers or a read by Read-Index.
 Five servers meet each change of voters only with [one message in flight](model/actors/README.md#every-change-of-voters-within-bounds).
 ";
 
@@ -87,7 +88,7 @@ A *claim* is a property that must always hold. There are three kinds of evidence
 - The [proof](#what-is-proved-and-what-is-checked) has no bounds, but is about the algorithm, not the code.
 
 Read the four main claims, and then [what is not claimed](#what-is-not-claimed). The rest of this page is for reference.
-[`quorate-model claims NAME -v`](docs/audit/the-checker.md) lists a claim's scenarios, slices and mutants, and the commands that repeat them.
+[`quorate-model claims NAME -v`](docs/audit/the-checker.md) lists a claim's default scenarios, slices and mutants, and the commands that repeat them.
 
 ## The main claims
 
