@@ -182,11 +182,12 @@ fn long_requests_reuse_the_memory_of_earlier_ones() {
         figures.unwrap().split(' ').nth(9).unwrap().parse().unwrap()
     };
 
-    let mut counts = [0; 21].map(|_| {
+    let mut counts = [0; 40].map(|_| {
         let before = faults();
-        assert_eq!(client.insist(&set), "+OK");
+        assert_eq!(client.insist(&set), "+OK\r\n");
         faults() - before
     });
+    // Each thread faults its arena in once, so many threads make many early requests dear.
     counts.sort_unstable();
     assert!(counts[10] < PAGES, "{counts:?}");
 }
