@@ -23,7 +23,7 @@ use quorate::testing::NoState;
 use quorate::transport::{Packet, Transport};
 use quorate::{Begin, Builder, Params, Site, TcpNode};
 use quorate_spec::{Body, Envelope, Message, NodeId, Term};
-use quorate_test_support::patience::{eventually, soon};
+use quorate_test_support::patience::{eventually, eventually_async, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Duration, Instant};
@@ -163,6 +163,34 @@ async fn a_changed_list_of_founders_is_logged() {
         node.shutdown().await;
         assert_eq!(told(), expected, "{:?}", warnings.all());
     }
+}
+
+#[tokio::test]
+async fn a_first_state_that_is_not_loaded_is_logged_only_beside_other_data() {
+    let warnings = Warnings::default();
+    let _heard = tracing::subscriber::set_default(warnings.clone());
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let told = || warnings.all().into_iter().filter(|it| it.contains("first state")).count();
+
+    let shared = site(folder.path(), &[1]);
+    let joining = Site { directory: folder.path().join("2"), begin: Begin::Join, ..shared.clone() };
+    let joiner = || Builder::new(NodeId(2)).found_from_export(folder.path().join("absent"));
+    let second = joiner().open(joining.clone(), NoState).await.expect("the node starts");
+    assert_eq!(told(), 0, "{:?}", warnings.all());
+
+    // This cluster has begun empty.
+    let peers = shared.peers.clone();
+    let first = TcpNode::open(NodeId(1), shared, NoState).await.expect("the node starts");
+    peers.set(NodeId(1), first.network().listening().to_string());
+    let address = second.network().listening().to_string();
+    let add = async || first.handle().add_member(NodeId(2), &address).await.ok();
+    eventually_async("node 2 is a member", add).await;
+    second.shutdown().await;
+
+    let second = joiner().open(joining, NoState).await.expect("the node starts");
+    assert_eq!(told(), 1, "{:?}", warnings.all());
+    second.shutdown().await;
+    first.shutdown().await;
 }
 
 #[tokio::test]

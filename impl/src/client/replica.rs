@@ -72,7 +72,7 @@ pub enum ReplicaError {
     /// satisfied [`Replica::wait_until`].
     #[error(
         "the cluster has not answered in time, or the query of `wait_until` is still false. Nothing was \
-         changed: retry, or ask another node"
+         changed: retry, or ask another node. This node's log may give the reason"
     )]
     Unavailable,
     /// Nothing happened. The node has stopped, [was removed](Handle::is_removed), or runs on an

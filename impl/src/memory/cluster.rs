@@ -47,7 +47,8 @@ const INBOX: usize = 1024;
 
 impl<M: StateMachine> Cluster<M> {
     /// Creates a cluster of the voters `1..=size` with empty disks. No node runs yet. `machine`
-    /// creates the state machine whenever a node starts.
+    /// creates the state machine whenever a node starts. `params` has each node's timeouts, and `seed` decides the
+    /// nodes' random numbers.
     #[must_use]
     pub fn new(
         size: u64,

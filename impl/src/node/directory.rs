@@ -114,12 +114,15 @@ impl Builder {
     /// this node as a founder.
     pub(super) fn check_source(&self, disk: &DiskStorage, founds: bool) -> Result<(), StartError> {
         let register = disk.register();
-        let is_restored = disk.recovered().log.base().index.0 >= SKIPPED_INDICES;
+        let log = &disk.recovered().log;
+        let is_restored = log.base().index.0 >= SKIPPED_INDICES;
         let has_joined = !register.is_founder(self.id);
 
         let found = match (&self.first_state, Origin::read(disk.path())) {
             (FirstState::Unowned, _) => SourceMatch::Same,
             _ if has_joined && is_restored => SourceMatch::Same,
+            // A node that is about to join has no data that could be the wrong one.
+            _ if has_joined && !founds && log.last() == EntryId::ZERO => SourceMatch::Same,
             _ if has_joined && !founds => SourceMatch::Unknown,
             (FirstState::Machine, Some(Origin::Machine)) => SourceMatch::Same,
             (FirstState::Export(path), Some(origin)) => match_export(origin, path),

@@ -19,8 +19,8 @@ use crate::machine::sessions::Sessions;
 
 impl Builder {
     /// Lets a new cluster begin with the state in this file, which [`Handle::export`](crate::Handle::export)
-    /// has written. Give every founder a copy of the same file, a new directory and an empty machine, and give the
-    /// cluster a new name. Founders with different states refuse each other. Members that join later need no file.
+    /// has written. Give every founder a copy of the same file, a new directory and an empty machine. The cluster
+    /// may keep its name. Founders with different states refuse each other. Members that join later need no file.
     ///
     /// The call can stay in your program, because a restart continues with the restored directory. A directory
     /// that has begun with another state is refused.

@@ -75,7 +75,7 @@ pub enum StartError {
     /// The program names a first state, but the directory has begun with another one.
     #[error(
         "{} already holds data of a cluster that did not begin with this first state. Keep the \
-         directory. To restore that state, found a cluster with a new name on new directories. To \
+         directory. To restore that state, found a new cluster on new directories. To \
          continue with this one, remove the call of `found_from_export` or `found_from_machine`",
         .0.display()
     )]

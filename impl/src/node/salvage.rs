@@ -87,7 +87,7 @@ impl Salvage {
     /// For a [durable](crate::DurableState) machine, pass one on a copy of the node's store. The store is
     /// committed when this returns. From then on it can found a cluster, but the old node refuses it.
     ///
-    /// Give the data to a new cluster with another name: see
+    /// Give the data to a new cluster, on new directories: see
     /// [`Builder::found_from_machine`](crate::Builder::found_from_machine). The old one must never run again.
     /// Keep its directories and stores until the new one serves the right data.
     ///

@@ -77,6 +77,7 @@ async fn a_snapshot_is_refused_if_two_of_its_keys_become_equal() -> Outcome {
     let why = refused.to_string();
     assert!(
         why.contains("two keys that become equal in `value`")
+            && why.contains("change that data with a command")
             && !why.to_lowercase().contains("zoe"),
         "{why}"
     );

@@ -99,7 +99,9 @@ impl RemovalWatch {
 
         self.members.set_removed(is_removed);
         if is_removed {
-            warn!("this node was removed from the cluster, and refuses reads and writes");
+            warn!(
+                "this node was removed from the cluster, and refuses writes and linearizable reads"
+            );
         }
     }
 }

@@ -50,8 +50,8 @@ pub(super) fn restore_state<S: State>(
 
     let (dropped, refused): (Vec<Loss>, Vec<Loss>) = parts.into_iter().partition(may_go);
     if !refused.is_empty() {
-        let lost = list(&refused);
-        return Err(format!("{OTHER_TYPE}: `{state}` would lose {lost}. {}", advice(writer)));
+        let (lost, advice) = (list(&refused), advice(writer, &refused));
+        return Err(format!("{OTHER_TYPE}: `{state}` would lose {lost}. {advice}"));
     }
     if writer == Ordering::Greater && !dropped.is_empty() {
         warn!(
@@ -75,11 +75,16 @@ fn list(losses: &[Loss]) -> String {
     parts.join(", ")
 }
 
-fn advice(writer: Ordering) -> String {
+fn advice(writer: Ordering, losses: &[Loss]) -> String {
     let renamed =
         "If you have renamed a field, keep its stored name with `#[serde(rename = \"…\")]`";
     let dropped = "To drop data on purpose, list its field in `State::DROPPED_FIELDS`";
+    let has_content = losses.iter().any(|it| it.kind == LossKind::Content);
     match writer {
+        Ordering::Less | Ordering::Equal if has_content => format!(
+            "Start the version that wrote the value, change that data with a command, and let each node take a \
+             snapshot. {renamed}. {dropped}"
+        ),
         Ordering::Less => format!("{renamed}. {dropped}"),
         Ordering::Equal => {
             format!("{renamed}. A version that adds a field must raise `State::LEVEL`. {dropped}")
