@@ -61,7 +61,7 @@ async fn a_durable_node_refuses_its_own_export_too() {
 
     let restore = builder(1).found_from_export(old.path("export"));
     let error = old.try_open((1, restore), old.store(1)).await.expect_err("it has data");
-    assert!(error.to_string().contains("a new name on new directories"), "{error}");
+    assert!(error.to_string().contains("a new cluster on new directories"), "{error}");
     assert_eq!(notes(&old.open(1).await).await, ["note"]);
 }
 
