@@ -50,7 +50,8 @@ pub(super) fn restore_state<S: State>(
 
     let (dropped, refused): (Vec<Loss>, Vec<Loss>) = parts.into_iter().partition(may_go);
     if !refused.is_empty() {
-        let (lost, advice) = (list(&refused), advice(writer, &refused));
+        let lost = list(&refused);
+        let advice = advice(writer, &refused);
         return Err(format!("{OTHER_TYPE}: `{state}` would lose {lost}. {advice}"));
     }
     if writer == Ordering::Greater && !dropped.is_empty() {
