@@ -174,6 +174,10 @@ async fn a_first_state_that_is_not_loaded_is_logged_only_beside_other_data() {
 
     let shared = site(folder.path(), &[1]);
     let joining = Site { directory: folder.path().join("2"), begin: Begin::Join, ..shared.clone() };
+    let from_machine = Builder::new(NodeId(3)).found_from_machine();
+    let third = Site { directory: folder.path().join("3"), ..joining.clone() };
+    from_machine.open(third, NoState).await.expect("the node starts").shutdown().await;
+
     let joiner = || Builder::new(NodeId(2)).found_from_export(folder.path().join("absent"));
     let second = joiner().open(joining.clone(), NoState).await.expect("the node starts");
     assert_eq!(told(), 0, "{:?}", warnings.all());

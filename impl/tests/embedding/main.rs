@@ -9,6 +9,7 @@ mod leading;
 mod machines;
 mod odd_copies;
 mod parked;
+mod readiness;
 mod replays;
 mod retries;
 mod rig;
