@@ -141,6 +141,13 @@ fn start_logging(line: &CommandLine) {
         logging::fail_in_text();
     }
 
+    // A forgotten variable would otherwise give a node settings that nobody can explain.
+    if let ServerCommand::Serve(_) = line.command
+        && let Ok(Some(file)) = settings::config_file(line.config.as_ref())
+    {
+        tracing::info!(file = %file.display(), "the node takes settings from a file");
+    }
+
     // Under `2>&1`, a warning or a line of progress would become part of the backup.
     match &line.command {
         ServerCommand::Backup(backup) if files::gets_errors(&backup.file) => logging::mute(),

@@ -63,7 +63,7 @@ fn complete(
         return Ok(arguments);
     }
 
-    let mut saved = match config_file(given)? {
+    let mut saved = match config_file(given.get_one("config"))? {
         Some(path) => file::read(&path, &definition)?,
         None => BTreeMap::new(),
     };
@@ -102,8 +102,9 @@ fn is_typed(given: &ArgMatches, flag: &Arg) -> bool {
     given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
 }
 
-fn config_file(given: &ArgMatches) -> Result<Option<PathBuf>, String> {
-    if let Some(file) = given.get_one::<PathBuf>("config") {
+/// The file that `--config` names, or else that of its variable.
+pub(crate) fn config_file(flag: Option<&PathBuf>) -> Result<Option<PathBuf>, String> {
+    if let Some(file) = flag {
         return Ok(Some(file.clone()));
     }
 

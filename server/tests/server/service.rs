@@ -35,6 +35,7 @@ fn a_flag_overrides_a_variable_and_that_overrides_the_file() {
     let log = cluster.log(1);
     let lines: Vec<Value> = log.lines().map(parse).collect();
     assert!(lines.iter().any(|line| line["message"] == "the node runs" && line["node"] == 1));
+    assert_eq!(lines[0]["file"], text(&file), "{log}");
     let is_warned = |name| lines.iter().any(|line| line["variable"] == name);
     assert!(
         is_warned("QUORATE_VERSION") && !is_warned("QUORATE_ID") && !is_warned("QUORATE_CONFIG")
@@ -56,8 +57,10 @@ fn only_a_node_logs_its_error_as_json() {
 
     let error = error_of("status");
     assert!(error.starts_with("error: cannot reach the node"), "{error}");
-    let line: Value = serde_json::from_str(&error_of("serve")).expect("it is one object");
-    assert_eq!(line["level"], "ERROR");
+    let parse = |line| serde_json::from_str::<Value>(line).expect("each line is an object");
+    let log = error_of("serve");
+    let levels = Vec::from_iter(log.lines().map(|line| parse(line)["level"].take()));
+    assert_eq!(levels, ["INFO", "ERROR"], "{log}");
 }
 
 #[test]
