@@ -14,7 +14,7 @@ use quorate_actors::search::{
 };
 use quorate_actors::{
     AboutServers, Bug, Group, Invariant, PROPERTIES, REFINES, RaftActor, RaftModel, Scenario,
-    Server, model, model_for, model_of, next_within_bounds, property_names, symbolic_families,
+    Server, model, model_for, model_of, property_names, symbolic_families,
 };
 use quorate_spec::{NodeId, Protocol, Term};
 use quorate_symbolic::Table;
@@ -24,6 +24,7 @@ use stateright::Expectation::{Always, Sometimes};
 use stateright::Model;
 
 use crate::actors_path;
+use crate::symbolic::assert_short_run_breaks;
 
 const SMALL: &str = "any-network-01-to-0";
 
@@ -281,22 +282,8 @@ fn each_property_fails_under_a_bug_with_a_short_run_that_replays() {
     assert!(BROKEN.iter().map(|(property, ..)| *property).eq(property_names()));
 
     for (property, bug, scenario) in BROKEN {
-        let run = look_for(property, named(scenario), bug).run.expect(property);
-        assert!(run.property == property && !run.story.is_empty(), "{property}");
-
-        let actions = run.path.into_actions();
-        assert!((1..=35).contains(&actions.len()), "{property} takes {} steps", actions.len());
-
         let model = model_for(named(scenario), bug, Some(property));
-        let mut state = model.init_states().remove(0);
-        for action in actions {
-            let mut possible = Vec::new();
-            model.actions(&state, &mut possible);
-            assert!(possible.contains(&action), "{property}");
-            state = next_within_bounds(&model, &state, action).expect(property);
-        }
-        let condition = Invariant::named(property).expect(property).condition;
-        assert!(!condition(&model, &state), "{property}");
+        assert_short_run_breaks(property, &model, search_for(property, &model));
     }
 }
 

@@ -145,23 +145,28 @@ fn each_property_fails_under_a_bug_with_a_short_run_that_replays() {
         assert_eq!(slow_conditions(&model), [""; 0]);
 
         let outcome = Search { wanted: Some(property), ..Search::default() }.run(&model);
-        assert!(outcome.says(property, Verdict::Violated), "{property}");
-        let run = outcome.run.expect(property);
-        assert!(run.property == property && !run.story.is_empty(), "{property}");
-
-        let actions = run.path.into_actions();
-        assert!((1..=35).contains(&actions.len()), "{property} takes {} steps", actions.len());
-
-        let mut state = model.init_states().remove(0);
-        for action in actions {
-            let mut possible = Vec::new();
-            model.actions(&state, &mut possible);
-            assert!(possible.contains(&action), "{property}");
-            state = next_within_bounds(&model, &state, action).expect(property);
-        }
-        let condition = Invariant::named(property).expect(property).condition;
-        assert!(!condition(&model, &state), "{property}");
+        assert_short_run_breaks(property, &model, outcome);
     }
+}
+
+/// The outcome has a short run, which the plain model replays up to a violation of the property.
+pub(crate) fn assert_short_run_breaks(property: &str, model: &RaftModel, outcome: Outcome) {
+    assert!(outcome.says(property, Verdict::Violated), "{property}");
+    let run = outcome.run.expect(property);
+    assert!(run.property == property && !run.story.is_empty(), "{property}");
+
+    let actions = run.path.into_actions();
+    assert!((1..=35).contains(&actions.len()), "{property} takes {} steps", actions.len());
+
+    let mut state = model.init_states().remove(0);
+    for action in actions {
+        let mut possible = Vec::new();
+        model.actions(&state, &mut possible);
+        assert!(possible.contains(&action), "{property}");
+        state = next_within_bounds(model, &state, action).expect(property);
+    }
+    let condition = Invariant::named(property).expect(property).condition;
+    assert!(!condition(model, &state), "{property}");
 }
 
 #[test]
