@@ -37,6 +37,8 @@ const UNHASHED: &[&str] = &[
     "checker/search/resources.rs",
     "checker/search/usable_memory.rs",
     "actors/search/memory.rs",
+    // It only sizes the tables and the rounds.
+    "checker/search/breadth_first/memory.rs",
     // Of the actor model, only the verdicts and counts of exhaustive searches are recorded.
     "actors/register.rs",
     "actors/scenarios/walks.rs",
