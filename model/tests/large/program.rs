@@ -168,6 +168,17 @@ fn nine_million_states_fit_into_512_mib() {
     let run = report(tempdir().unwrap().path(), "grow-to-five --memory 512MiB");
     assert_eq!(run["unique_states"], pinned("grow-to-five"));
     assert!(run["peak_memory"].as_u64().unwrap() <= 512 << 20, "{}", run["peak_memory"]);
+
+    // These counts include the children that have ended. Tiny tables would rewrite their files again and again.
+    let counts = std::fs::read_to_string("/proc/self/io").unwrap();
+    let written = counts.lines().find_map(|line| line.strip_prefix("wchar: ")).unwrap();
+    let written: u64 = written.parse().unwrap();
+    println!(
+        "{} MiB at most, and {} MiB written",
+        run["peak_memory"].as_u64().unwrap() >> 20,
+        written >> 20
+    );
+    assert!(written < 8 << 30, "the search has written {} GiB", written >> 30);
 }
 
 #[test]

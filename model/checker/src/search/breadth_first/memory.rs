@@ -12,10 +12,6 @@ use crate::state_space::slots::CacheMemory;
 const CACHE_BYTES: u64 = 256 << 20;
 const CACHE_BYTES_A_STATE: u64 = 4;
 
-/// For each byte by which the process grows in the last fifth of its limit, the tables give up this
-/// many. So they are gone when the process reaches the limit.
-const GIVEN_UP: u64 = 4;
-
 /// A search has at most one thread for so many bytes of its limit. Each thread has buffers of its own.
 const BYTES_A_THREAD: u64 = 64 << 20;
 
@@ -25,9 +21,9 @@ const ROUND: usize = 64;
 pub(super) struct MemoryPlan {
     limit: Option<u64>,
     table_bytes: Option<usize>,
-    /// The bytes for fingerprints and caches together.
-    share: u64,
-    /// The most that the process has had in the last fifth of its limit.
+    /// The bytes for fingerprints and caches together, before the process entered the last fifth of its limit.
+    whole_share: u64,
+    /// The most that the process has had since then.
     highest: u64,
 }
 
@@ -35,8 +31,8 @@ impl MemoryPlan {
     pub(super) fn new(resources: &Resources) -> MemoryPlan {
         let limit = resources.memory_limit();
         // Where the system reports no memory, the share stays at half of the limit.
-        let share = limit.map_or(u64::MAX, |limit| limit / 2);
-        MemoryPlan { limit, table_bytes: resources.table_bytes, share, highest: 0 }
+        let whole_share = limit.map_or(u64::MAX, |limit| limit / 2);
+        MemoryPlan { limit, table_bytes: resources.table_bytes, whole_share, highest: 0 }
     }
 
     /// How many of the wanted threads the limit affords.
@@ -62,30 +58,31 @@ impl MemoryPlan {
             return seen.set_limit(bytes);
         }
 
-        if let Some((limit, resident)) = self.limit.zip(resident_memory()) {
-            if resident > limit {
-                return Err(SearchError::Memory(limit));
+        let share = match self.limit.zip(resident_memory()) {
+            Some((limit, resident)) if resident > limit => return Err(SearchError::Memory(limit)),
+            Some((limit, resident)) => {
+                self.share(limit, resident, (seen.bytes() + caches.used()) as u64)
             }
-            let target = limit / 5 * 4;
-            let tables = (seen.bytes() + caches.used()) as u64;
-            self.adjust_share(resident, target, tables);
-        }
+            None => self.whole_share,
+        };
 
-        let for_caches = (CACHE_BYTES + CACHE_BYTES_A_STATE * states).min(self.share / 2);
+        let for_caches = (CACHE_BYTES + CACHE_BYTES_A_STATE * states).min(share / 2);
         let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         caches.set_limit(bytes(for_caches));
-        seen.set_limit(bytes(self.share - for_caches))
+        seen.set_limit(bytes(share - for_caches))
     }
 
-    /// Below `target`, the tables may grow by what is left. Above it, they shrink as the process grows.
-    fn adjust_share(&mut self, resident: u64, target: u64, tables: u64) {
+    /// The tables may grow until the process has four fifths of its limit. Then they shrink as it grows, and are gone
+    /// only at the limit. Tiny tables are no safe choice, because each spill writes a whole file again.
+    fn share(&mut self, limit: u64, resident: u64, tables: u64) -> u64 {
+        let target = limit / 5 * 4;
         if resident < target {
-            self.share = tables + (target - resident);
+            self.whole_share = tables + (target - resident);
             self.highest = target;
-        } else if resident > self.highest {
-            let growth = resident - self.highest.max(target);
-            self.share = self.share.min(tables).saturating_sub(GIVEN_UP * growth);
-            self.highest = resident;
         }
+        self.highest = self.highest.max(resident);
+
+        let room_left = (limit - self.highest) as f64 / (limit - target) as f64;
+        (self.whole_share as f64 * room_left) as u64
     }
 }
