@@ -49,7 +49,10 @@ fn the_matrix_has_no_gap() {
         assert_eq!(pair["features"].as_array().map(Vec::len), Some(2), "{pair}");
         assert!(pair["slices"][0].as_str().and_then(slices::named).is_some(), "{pair}");
     }
-    assert_eq!(report, Matrix::find(1).report(), "the runs do not depend on the threads");
+
+    let mut alone = Matrix::find(1).report();
+    alone["release"] = env!("CARGO_PKG_VERSION").into();
+    assert_eq!(report, alone, "the runs do not depend on the threads");
 }
 
 /// Each slice allows a snapshot and a command. Only in the first one does a follower need the snapshot

@@ -40,3 +40,8 @@ fn actors_path() -> &'static str {
 fn phantom_path() -> &'static str {
     &PROGRAMS[1]
 }
+
+/// Whether a user has added a record to `PROPERTIES`, which must turn no test red.
+fn has_users_record() -> bool {
+    quorate_actors::PROPERTIES.iter().any(|it| !it.is_claimed())
+}

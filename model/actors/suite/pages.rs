@@ -11,7 +11,7 @@ use quorate_actors::{Bug, PROPERTIES, SCENARIOS, model, with_monitor};
 use serde_json::Value;
 use stateright::Model;
 
-use crate::{actors_path, phantom_path};
+use crate::{actors_path, has_users_record, phantom_path};
 
 /// A program while it serves the page.
 struct Explorer {
@@ -218,7 +218,10 @@ fn the_addresses_of_release_17_open_their_runs_with_a_warning() {
             }));
 
             assert_eq!((&steps, &view["selected"]), (&sample["steps"], &sample["selected"]));
-            assert_says(&text(&view["picture"]), &Vec::from_iter(sample["verdict"].as_str()));
+            // Such an address has the position of its goal, and a user's record moves the witnesses.
+            let has_moved = |verdict: &str| has_users_record() && verdict.contains("shows");
+            let verdict = sample["verdict"].as_str().filter(|it| !has_moved(it));
+            assert_says(&text(&view["picture"]), &Vec::from_iter(verdict));
             assert_says(&text(&view["warning"]), &["may be cut, or belong to another scenario"]);
         }
     }

@@ -10,15 +10,15 @@ use std::process::Command;
 use quorate_actors::results::Report;
 use quorate_actors::search::{DEFAULT_SEED, Outcome, Search, Verdict};
 use quorate_actors::{
-    Action, Bug, PROPERTIES, REFINES, RaftModel, Scenario, Setup, State, model, model_for,
-    model_of, uses_symmetry, with_monitor,
+    Action, Bug, Invariant, PROPERTIES, REFINES, RaftModel, Scenario, Setup, State, model,
+    model_for, model_of, uses_symmetry, with_monitor,
 };
 use quorate_spec::{Configuration, Duration, NodeId, Protocol, Refusal, Rules, Sound};
 use stateright::Expectation::{self, Always, Eventually, Sometimes};
 use stateright::actor::{LossyNetwork, Network};
 use stateright::{Checker, Model, Property};
 
-use crate::actors_path;
+use crate::{actors_path, has_users_record};
 
 type Condition = fn(&RaftModel, &State) -> bool;
 
@@ -158,10 +158,9 @@ fn a_changed_model_has_all_states_of_staterights_plain_search() {
 #[test]
 fn the_projects_own_conditions_keep_the_symmetry() {
     const ADVICE: &str = "see the test `the_conditions_are_the_vetted_ones`";
-    let has_users_record = PROPERTIES.iter().any(|it| !it.is_claimed());
 
     for scenario in Scenario::all().filter(|it| !it.is_sampled()) {
-        assert_eq!(uses_symmetry(&model(scenario, Bug::None)), !has_users_record, "{ADVICE}");
+        assert_eq!(uses_symmetry(&model(scenario, Bug::None)), !has_users_record(), "{ADVICE}");
 
         // A planted bug leaves out a user's records.
         let mut planted = with_monitor(&model_for(scenario, Bug::VotesTwice, Some(REFINES)));
@@ -494,7 +493,9 @@ fn a_check_without_a_step_is_no_evidence_for_refines() {
         Scenario { max_candidates: Some(0), crashes: Some(0), witnesses: &[], ..named("elect") };
 
     for steps in [0, 100] {
-        let outcome = search(&model(Scenario { steps, ..stuck }, Bug::None));
+        let mut model = model(Scenario { steps, ..stuck }, Bug::None);
+        model.properties.retain(|it| Invariant::named(it.name).is_none_or(Invariant::is_claimed));
+        let outcome = search(&model);
         assert!(outcome.says(REFINES, Verdict::Unwitnessed));
 
         let text = report(outcome, Bug::None);

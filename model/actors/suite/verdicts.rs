@@ -10,7 +10,7 @@ use quorate_actors::{
 };
 use serde_json::Value;
 
-use crate::actors_path;
+use crate::{actors_path, has_users_record};
 
 struct Answer {
     code: i32,
@@ -315,7 +315,9 @@ fn the_smallest_bounds_cause_no_false_violation() {
     assert!(text.contains("But no property was ever at stake"), "{text}");
 
     let Answer { code, text, .. } = run("blackout --terms 1 --crashes 0 --no-refines");
-    assert!(code == 1 && text.contains("Failed: No property was ever at stake"), "{text}");
+    // A user's property needs no witness.
+    let fails = code == 1 && text.contains("Failed: No property was ever at stake");
+    assert_eq!(fails, !has_users_record(), "{text}");
 }
 
 #[test]
