@@ -38,12 +38,13 @@ fn breaks_a_lease(rules: impl Rules + Clone + Send + Sync + 'static, scenario: S
 
 #[test]
 fn without_either_rule_false_news_elects_a_leader_during_a_lease() {
-    let misled = named("misled");
-    assert!(breaks_a_lease(LossEndsLease, misled));
-    assert!(breaks_a_lease(IgnoresTimeOfRequest, misled));
+    for scenario in ["misled", "relet"].map(named) {
+        assert!(breaks_a_lease(LossEndsLease, scenario), "{}", scenario.name);
+        assert!(breaks_a_lease(IgnoresTimeOfRequest, scenario), "{}", scenario.name);
 
-    // Only the news makes these rules matter.
-    assert!(!breaks_a_lease(LossEndsLease, Scenario { loses_leaders: false, ..misled }));
+        // Only the news makes these rules matter.
+        assert!(!breaks_a_lease(LossEndsLease, Scenario { loses_leaders: false, ..scenario }));
+    }
 }
 
 #[test]

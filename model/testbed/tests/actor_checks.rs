@@ -136,6 +136,8 @@ fn a_property_holds_only_in_scenarios_where_its_own_bug_breaks_it() {
                 ("gap", "CommitSurvives") => &[Bug::AcksBeforeDurable],
                 // These have no lease.
                 ("read" | "reread", "NoStaleRead") => &[Bug::ReadsUnconfirmed],
+                // Its clocks stop before a lease ends. `model/actors/suite/failover.rs` breaks that lease.
+                ("relet", "LeaseExclusive") => continue,
                 _ => bugs,
             };
 
