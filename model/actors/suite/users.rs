@@ -10,8 +10,8 @@ use std::process::Command;
 use quorate_actors::results::Report;
 use quorate_actors::search::{DEFAULT_SEED, Outcome, Search, Verdict};
 use quorate_actors::{
-    Action, Bug, Invariant, PROPERTIES, REFINES, RaftModel, Scenario, Setup, State, model,
-    model_for, model_of, uses_symmetry, with_monitor,
+    Action, Bug, Invariant, REFINES, RaftModel, Scenario, Setup, State, model, model_for, model_of,
+    uses_symmetry, with_monitor,
 };
 use quorate_spec::{Configuration, Duration, NodeId, Protocol, Refusal, Rules, Sound};
 use stateright::Expectation::{self, Always, Eventually, Sometimes};
