@@ -141,7 +141,7 @@ fn start_logging(line: &CommandLine) {
         logging::fail_in_text();
     }
 
-    // A forgotten variable would otherwise give a node settings that nobody can explain.
+    // The operator may have forgotten that `QUORATE_CONFIG` is set in this shell.
     if let ServerCommand::Serve(_) = line.command
         && let Ok(Some(file)) = settings::config_file(line.config.as_ref())
     {

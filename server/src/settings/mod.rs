@@ -102,7 +102,7 @@ fn is_typed(given: &ArgMatches, flag: &Arg) -> bool {
     given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
 }
 
-/// The file that `--config` names, or else that of its variable.
+/// The path of the configuration file. It comes from `--config`, or else from `QUORATE_CONFIG`.
 pub(crate) fn config_file(flag: Option<&PathBuf>) -> Result<Option<PathBuf>, String> {
     if let Some(file) = flag {
         return Ok(Some(file.clone()));

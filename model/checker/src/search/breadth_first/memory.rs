@@ -73,7 +73,7 @@ impl MemoryPlan {
     }
 
     /// The tables may grow until the process has four fifths of its limit. Then they shrink as it grows, and are gone
-    /// only at the limit. Tiny tables are no safe choice, because each spill writes a whole file again.
+    /// only at the limit. Tiny tables are slow, because each spill writes a whole file again.
     fn share(&mut self, limit: u64, resident: u64, tables: u64) -> u64 {
         let target = limit / 5 * 4;
         if resident < target {
