@@ -328,14 +328,18 @@ impl Handle {
         self.request(transfer).await?.unwrap_or(Err(TransferError::OutcomeUnknown))
     }
 
-    /// Takes a snapshot of this node's state machine now. If the machine has applied nothing new, the node
-    /// writes the latest one again where its files have rotted. Returns the snapshot's last entry once it is whole and
-    /// durable. The node then compacts
-    /// its log, as soon as no active follower needs the entries. A [durable](crate::DurableState) machine only commits.
+    /// Takes a snapshot of this node's state machine, and returns its last entry once it is whole and durable.
+    /// The node then compacts its log, as soon as no active follower needs the entries. A
+    /// [durable](crate::DurableState) machine only commits.
+    ///
+    /// The node first catches up, as for a linearizable [read](Handle::read), so the snapshot has every earlier write.
+    /// If it applies nothing for three election timeouts meanwhile, as without a leader, the snapshot has only what
+    /// the node has applied. If nothing is new, the node writes the latest snapshot again where its files have rotted.
     ///
     /// # Errors
     /// [`SnapshotError`] says why there is no snapshot.
     pub async fn snapshot(&self) -> Result<Index, SnapshotError> {
+        self.shared.try_to_catch_up().await;
         self.request(Control::Snapshot).await?.ok_or(Stopped)?
     }
 
@@ -393,7 +397,7 @@ impl Handle {
     }
 
     /// Asks the task that owns the node. `None` if the node stops before it answers.
-    async fn request<T>(
+    pub(crate) async fn request<T>(
         &self,
         control: impl FnOnce(oneshot::Sender<T>) -> Control,
     ) -> Result<Option<T>, Stopped> {

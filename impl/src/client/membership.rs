@@ -173,10 +173,10 @@ impl Errand {
 
 /// Starts the tasks that ask for a lost snapshot, do the errands of other nodes, and look for a
 /// preferred leader.
-pub(crate) fn serve(node: &Arc<SharedParts>, election_timeout: Duration) {
+pub(crate) fn serve(node: &Arc<SharedParts>) {
     if node.reads.lost.is_some() {
-        node.spawn_until_stopped("asking for a snapshot", Arc::clone(node), move |node| {
-            Box::pin(node.ask_for_snapshot(election_timeout))
+        node.spawn_until_stopped("asking for a snapshot", Arc::clone(node), |node| {
+            Box::pin(node.ask_for_snapshot())
         });
     }
 
@@ -188,8 +188,8 @@ pub(crate) fn serve(node: &Arc<SharedParts>, election_timeout: Duration) {
         );
     }
 
-    node.spawn_until_stopped("preferring a leader", Arc::clone(node), move |node| {
-        Box::pin(node.follow_preference(election_timeout))
+    node.spawn_until_stopped("preferring a leader", Arc::clone(node), |node| {
+        Box::pin(node.follow_preference())
     });
 }
 

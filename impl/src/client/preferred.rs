@@ -75,8 +75,8 @@ impl SharedParts {
     }
 
     /// Looks at the preferred members whenever this node leads, until it stops.
-    pub(super) async fn follow_preference(&self, election_timeout: Duration) {
-        let pause = election_timeout / 2;
+    pub(super) async fn follow_preference(&self) {
+        let pause = self.election_timeout / 2;
         let mut view = self.view.clone();
         let mut probation = Probation::new();
 
@@ -89,7 +89,7 @@ impl SharedParts {
 
             // The members have this pause to store and apply what is committed now.
             sleep(pause).await;
-            let fit = self.fit_members(committed, election_timeout).await;
+            let fit = self.fit_members(committed, self.election_timeout).await;
 
             if let Some(to) = probation.look(&fit, pause) {
                 info!(%to, "the node hands its leadership to a preferred member");

@@ -1,16 +1,19 @@
 //! Holds what a node's handles and background tasks share, and starts those tasks.
 
+use std::pin::pin;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use quorate_spec::{NodeId, ReadView};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::timeout;
 
 use super::abandoned::AbandonedCommands;
 use super::comparing::ComparisonWatch;
 use super::member_change::MemberError;
 use super::preferred::PreferredLeaders;
 use super::session_pool::SessionPool;
-use crate::driver::clients::reads::ReadPath;
+use crate::driver::clients::reads::{ReadLevel, ReadPath};
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::StopReason;
 use crate::driver::verifier::SharedVerifyError;
@@ -33,6 +36,7 @@ use crate::transport::inbox::Level;
 #[derive(Debug)]
 pub(crate) struct SharedParts {
     pub(crate) id: NodeId,
+    pub(crate) election_timeout: Duration,
     pub(crate) proposer: Proposer,
     /// `None` if the node cannot forward proposals.
     pub(crate) forwarder: Option<Forwarder>,
@@ -80,6 +84,19 @@ impl SharedParts {
         let proposer = self.proposer.clone();
         let stopped = async move { proposer.closed().await };
         task::spawn_until_stopped(self.id, name, stopped, state, run);
+    }
+
+    /// Waits until this node has applied all earlier writes of the cluster, also if its state differs. Gives up once
+    /// it has applied nothing for three election timeouts.
+    pub(super) async fn try_to_catch_up(&self) {
+        let mut read = pin!(self.reads.read(ReadLevel::ReadIndex));
+        loop {
+            let before = self.vitals.now().applied;
+            let has_ended = timeout(3 * self.election_timeout, &mut read).await.is_ok();
+            if has_ended || self.vitals.now().applied == before {
+                return;
+            }
+        }
     }
 
     pub(super) async fn status(&self) -> Result<Status, MemberError> {

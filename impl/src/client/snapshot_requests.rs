@@ -1,7 +1,5 @@
 //! Asks the other members for a snapshot, if this node has started without its own.
 
-use std::time::Duration;
-
 use quorate_spec::NodeId;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -22,33 +20,28 @@ const ROUNDS_PER_WARNING: u32 = 120;
 
 impl SharedParts {
     /// Stays with the first member that helps, for as long as it does. Ends when the snapshot has come.
-    pub(super) async fn ask_for_snapshot(&self, election_timeout: Duration) {
+    pub(super) async fn ask_for_snapshot(&self) {
         let mut helper = None;
         let mut rounds_in_vain = 0;
 
         while let Some((lack, mut members)) = self.lack().await {
             // The present helper comes first.
             members.sort_by_key(|id| Some(*id) != helper);
-            helper = self.find_helper(&members, lack, election_timeout).await;
+            helper = self.find_helper(&members, lack).await;
 
             let is_in_vain = helper.is_none() && !members.is_empty();
             rounds_in_vain = if is_in_vain { rounds_in_vain + 1 } else { 0 };
             if rounds_in_vain % ROUNDS_PER_WARNING == FIRST_WARNING {
                 warn!("no member can replace the lost snapshot: start one that has the data");
             }
-            sleep(election_timeout / 2).await;
+            sleep(self.election_timeout / 2).await;
         }
     }
 
     /// Asks one member after the other, until one sends a snapshot.
-    async fn find_helper(
-        &self,
-        members: &[NodeId],
-        lack: Lack,
-        patience: Duration,
-    ) -> Option<NodeId> {
+    async fn find_helper(&self, members: &[NodeId], lack: Lack) -> Option<NodeId> {
         for &id in members {
-            if timeout(patience, self.is_helped_by(id, lack)).await == Ok(true) {
+            if timeout(self.election_timeout, self.is_helped_by(id, lack)).await == Ok(true) {
                 return Some(id);
             }
         }

@@ -97,6 +97,7 @@ impl ClientEnds {
 
         let shared = Arc::new(SharedParts {
             id: driver.node.id(),
+            election_timeout: Duration::from_nanos(driver.protocol.params.election_timeout.0),
             forwarder,
             proposer: self.proposer,
             control: self.control.downgrade(),
@@ -132,8 +133,7 @@ impl ClientEnds {
         if let Some(confirmed) = driver.members.confirmed_promises() {
             promises::start(&shared, confirmed, &driver.protocol.params, Arc::clone(&driver.clock));
         }
-        let election_timeout = Duration::from_nanos(driver.protocol.params.election_timeout.0);
-        membership::serve(&shared, election_timeout);
+        membership::serve(&shared);
 
         Handle { control: self.control, refuses_commands: shared.typed.is_some(), shared }
     }

@@ -80,6 +80,31 @@ async fn a_cluster_restarts_a_blocking_machine_and_paused_time_waits_for_it() ->
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_has_every_earlier_write_unless_its_node_stays_cut_off() -> Outcome {
+    let election = Duration::from_secs(1);
+    let mut cluster = Cluster::new(3, params(election), 1, |_| Blocking::default());
+    cluster.start_all()?;
+    let leader = leader(&cluster).await;
+    let follower = cluster.handles().find(|it| it.id() != leader.id()).ok_or("there are three")?;
+
+    cluster.network().isolate(follower.id());
+    let written = leader.propose("first").await?.entry.index;
+    assert!(timeout(10 * election, follower.snapshot()).await?? < written);
+
+    let heal = async {
+        sleep(election).await;
+        cluster.network().heal();
+    };
+    assert!(tokio::join!(follower.snapshot(), heal).0? >= written);
+
+    for _ in 0..20 {
+        let written = follower.propose("forwarded").await?.entry.index;
+        assert!(follower.snapshot().await? >= written);
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_salvage_runs_a_blocking_machine() -> Outcome {
     let folder = tempfile::tempdir()?;

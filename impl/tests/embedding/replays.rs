@@ -49,7 +49,6 @@ async fn restart_seats<const FORGETS: bool>(
         writer.write(command).await?;
     }
     for ((_, node), disk) in nodes.iter().zip(&hosts.1) {
-        node.read(|_| ()).await?;
         let last = node.handle().snapshot().await?;
         eventually("the log is cut", || (disk.durable().log.base().index >= last).then_some(()))
             .await;

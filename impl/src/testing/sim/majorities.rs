@@ -163,7 +163,8 @@ impl Operator<'_> {
             let applied = node.vitals().now().applied;
             let is_new = !self.world.lock().servers[&node.id()].disk.has_state(applied);
             if is_new && self.dice.chance(70) {
-                let _ = timeout(E, node.snapshot()).await;
+                // `Handle::snapshot` would wait for a leader first, which may be down.
+                let _ = timeout(E, node.request(Control::Snapshot)).await;
             }
         }
     }
