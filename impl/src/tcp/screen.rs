@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::fault::Fault;
@@ -29,17 +30,50 @@ impl PeerScreen {
         self.0.is_some()
     }
 
+    /// A connection that is reset needs no verdict. The judge might wait long for its other end.
     pub(crate) async fn check(&self, stream: &TcpStream) -> Result<(), Fault> {
         let Some(judge) = &self.0 else { return Ok(()) };
 
         let own = stream.local_addr().map_err(Fault::of_io)?;
         let other = stream.peer_addr().map_err(Fault::of_io)?;
-        judge(own, other).await.map_err(Fault::Screened)
+        tokio::select! {
+            verdict = judge(own, other) => verdict.map_err(Fault::Screened),
+            _ = stream.ready(Interest::ERROR) => Err(Fault::Closed),
+        }
     }
 }
 
 impl fmt::Debug for PeerScreen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PeerScreen").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::time::Duration;
+
+    use tokio::net::TcpListener;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_reset_ends_the_wait_for_a_verdict() -> std::io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let stream = TcpStream::connect(listener.local_addr()?).await?;
+        let slow = PeerScreen::new(|_, _| async {
+            sleep(Duration::from_millis(50)).await;
+            Ok(())
+        });
+        assert_eq!(slow.check(&stream).await, Ok(()));
+
+        // That resets the connections which nobody has accepted.
+        drop(listener);
+        let endless = PeerScreen::new(|_, _| pending());
+        let checked = timeout(Duration::from_secs(60), endless.check(&stream)).await;
+        assert_eq!(checked, Ok(Err(Fault::Closed)));
+        Ok(())
     }
 }
