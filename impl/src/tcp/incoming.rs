@@ -144,6 +144,11 @@ async fn welcome(
         Err(objection) => return refuse(stream, answer, objection).await,
     };
 
+    // Before the verdict, because this node admits a new peer only once it has reached that peer's address.
+    if let Some(peer) = shared.peer(greeting.sender.id) {
+        peer.has_called();
+    }
+
     let mut shown = None;
     if version >= SHOWS_BELONGING {
         answer.write(&mut stream).await?;
@@ -308,7 +313,7 @@ fn announce(shared: &TransportState, greeting: &Greeting, from: SocketAddr) {
         shared.failures.forget(shared.channel_from(peer, Purpose::Messages));
         shared.failures.forget(shared.channel_from(peer, Purpose::Letters));
     }
-    // The peer is back, and this node's next attempt to connect may be a few seconds away.
+    // The peer is back, and this node's own connection may need a moment longer.
     restart_outage_clock(shared, peer);
 
     // Any number of nodes with unknown addresses may connect, so they do not fill the log.

@@ -50,6 +50,8 @@ pub(crate) struct Peer {
     pub(crate) letters: SendQueue<Payload>,
     pub(crate) snapshot: Arc<snapshot::OutgoingSnapshot>,
     link: watch::Sender<LinkState>,
+    /// Changes whenever the peer connects to this node.
+    calls: watch::Sender<()>,
     /// Since when a missing connection for packets, in either direction, counts as an outage.
     outage_clock: PlainLock<Instant>,
     /// The address that the last connection was opened to. No handshake has confirmed it.
@@ -74,6 +76,7 @@ impl Peer {
             letters: SendQueue::new(&shared.limits),
             snapshot,
             link: watch::Sender::new(LinkState::Connecting),
+            calls: watch::Sender::default(),
             outage_clock: PlainLock::new(Instant::now()),
             reached_at: PlainLock::default(),
             sent: PlainNumber::new(0),
@@ -134,6 +137,11 @@ impl Peer {
     /// A connection for packets has begun or ended, or is not expected to work yet.
     pub(crate) fn restart_outage_clock(&self) {
         *lock(&self.outage_clock) = Instant::now();
+    }
+
+    /// The peer has begun a handshake, so it may be reachable again.
+    pub(crate) fn has_called(&self) {
+        self.calls.send_replace(());
     }
 
     /// The connection for packets to the peer, or else from it, if that has been missing for long.
@@ -206,6 +214,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
         let since = Instant::now();
         let mut lasted = Duration::ZERO;
         let belonging = shared.register.belonging();
+        let mut calls = peer.calls.subscribe();
         let fault = match link::open(shared, peer, Purpose::Messages).await {
             Ok(link) => {
                 // A restart explains why the last connection has ended, and may have cured a full disk.
@@ -233,7 +242,14 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
         let pause = backoff.wait().saturating_sub(lasted);
         // The peer should hear at once that the founding has come further.
         let has_news = shared.book.wait_until(|book| book.register().belonging() != belonging);
-        if !pause.is_zero() && tokio::time::timeout(pause, has_news).await.is_ok() {
+        let has_reason_to_try = async {
+            tokio::select! {
+                () = has_news => {}
+                // An attempt that has reached nobody was no call. So two nodes cannot keep waking each other.
+                _ = calls.changed(), if matches!(fault, Fault::Unreachable { .. }) => {}
+            }
+        };
+        if !pause.is_zero() && timeout(pause, has_reason_to_try).await.is_ok() {
             backoff.reset();
         }
     }

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use quorate::clock::{Clock, MonotonicClock, span};
 use quorate::memory::MemoryDisk;
-use quorate::tcp::{Fault, Security, TcpOptions, TcpTransport};
+use quorate::tcp::{Fault, NetLimits, Security, TcpOptions, TcpTransport};
 use quorate::transport::{Transport, Wire};
 use quorate::{Builder, RunningNode};
 use quorate_spec::{Configuration, Instant, NodeId, Params, Term};
+use tokio::net::TcpSocket;
 
 use crate::journal::Journal;
 use crate::proxy::{Proxy, Weather};
@@ -19,6 +20,26 @@ const TWO: NodeId = NodeId(2);
 
 /// No test waits for so long.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_connects_is_called_back_without_a_pause() -> std::io::Result<()> {
+    // This socket keeps the port, and refuses connections.
+    let placeholder = TcpSocket::new_v4()?;
+    placeholder.set_reuseaddr(true)?;
+    placeholder.bind(([127, 0, 0, 1], 0).into())?;
+    let address = placeholder.local_addr()?.to_string();
+
+    let pause = ELECTION_TIMEOUT;
+    let limits = NetLimits { first_backoff: pause, longest_backoff: pause, ..NetLimits::default() };
+    let one = End::start(TcpOptions { limits, ..options(1, Security::Open) }).await;
+    one.transport.addresses().set(TWO, address.clone());
+    one.down(TWO, |fault| matches!(fault, Fault::Unreachable { .. })).await;
+
+    let two = End::start(TcpOptions { listen: address, ..options(2, Security::Open) }).await;
+    two.learn(&one);
+    one.connected(TWO).await;
+    Ok(())
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_is_gone_until_another_process_answers_at_its_address() {
