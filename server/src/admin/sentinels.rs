@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -48,6 +49,7 @@ pub(super) struct SentinelReport {
     /// The same as `clients`, if the node has no `--sentinel`.
     sentinel: String,
     serves: bool,
+    knows_no_leader: bool,
     has_resigned: bool,
     /// Whether its port refuses clients, because the node was removed or runs on an old copy.
     is_shut_out: bool,
@@ -88,6 +90,8 @@ struct SentinelSurvey {
     questions: JoinSet<(NodeId, Result<SentinelReport, Refused>, Option<ClientPort>)>,
     /// The rounds in an election timeout, and at least those in a second.
     patience: u32,
+    /// The rounds for which the last election still counts. Its winner needs time to reach this node.
+    election_rounds: u32,
 }
 
 impl Admin {
@@ -97,14 +101,19 @@ impl Admin {
         let patience =
             election_timeout.max(Duration::from_secs(1)).div_duration_f32(ROUND).round() as u32;
         let choice = MasterChoice::new(self.node.id().0);
-        let mut survey =
-            SentinelSurvey { choice, nodes: BTreeMap::new(), questions: JoinSet::new(), patience };
+        let mut survey = SentinelSurvey {
+            choice,
+            nodes: BTreeMap::new(),
+            questions: JoinSet::new(),
+            patience,
+            election_rounds: 0,
+        };
 
         let mut lost_peers = self.network.lost_peers();
         let mut end = Instant::now();
         while let Ok(status) = self.node.status().await {
             let members: Vec<NodeId> = status.configuration.members().collect();
-            let voters = &status.configuration.voters;
+            let voters: Vec<NodeId> = status.configuration.voters.iter().copied().collect();
             survey.ask(&self, members.clone());
             if end <= Instant::now() {
                 end = Instant::now() + ROUND;
@@ -113,15 +122,17 @@ impl Admin {
 
             survey.collect(&self, end).await;
             self.findings.vacant.send_replace(survey.vacant());
-            survey.find_gone(&Vec::from_iter(voters.iter().copied()));
+            survey.find_gone(&voters);
+            survey.find_election(&voters);
             survey.choose(&self).await;
 
             self.share_naming(survey.choice.naming());
             self.findings.serving.send_replace(survey.serving());
             let quorum = voters.len() / 2 + 1;
             let answering = voters.iter().filter(|id| survey.hears(**id)).count();
+            sentinel.seekers.is_in_election.store(survey.election_rounds > 0, Relaxed);
 
-            // While a majority answers, a long election is no reason to send clients away.
+            // A node that has lost only its leader still hears from the others who the master is.
             let has_cluster = answering >= quorum || !sentinel.seekers.is_lost();
             let is_member = self.proposals.refuse_if_removed().is_ok();
             sentinel.show(if has_cluster && is_member { survey.view(quorum) } else { None });
@@ -174,6 +185,7 @@ impl Admin {
             clients: self.clients.clone(),
             sentinel: sentinel.port.as_ref().map_or(&self.clients, |port| &port.address).clone(),
             serves,
+            knows_no_leader: self.node.view().leader.is_none(),
             is_shut_out: self.proposals.refuse_if_removed().is_err(),
             has_resigned: sentinel.has_resigned(),
             naming: *self.findings.naming.borrow(),
@@ -228,6 +240,7 @@ impl SentinelSurvey {
 
     /// Rounds are the survey's clock. Further questions within a round add none.
     fn count_round(&mut self) {
+        self.election_rounds = self.election_rounds.saturating_sub(1);
         for node in self.nodes.values_mut() {
             node.idle_rounds = node.idle_rounds.saturating_add(1);
             node.silent_rounds = node.silent_rounds.saturating_add(1);
@@ -235,11 +248,22 @@ impl SentinelSurvey {
         }
     }
 
+    /// `None` if the node does not answer.
+    fn report_of(&self, id: NodeId) -> Option<&SentinelReport> {
+        self.nodes.get(&id).filter(|_| self.hears(id))?.report.as_ref()
+    }
+
+    /// Before the first master, no client has a node to stay with.
+    fn find_election(&mut self, voters: &[NodeId]) {
+        let reports = voters.iter().filter_map(|id| self.report_of(*id));
+        let leaderless = reports.filter(|report| report.knows_no_leader).count();
+        if 2 * leaderless > voters.len() && self.choice.naming().is_some() {
+            self.election_rounds = self.patience;
+        }
+    }
+
     fn find_gone(&mut self, voters: &[NodeId]) {
-        let findings = voters.iter().map(|id| {
-            let report = self.nodes.get(id).filter(|_| self.hears(*id))?.report.as_ref()?;
-            Some(report.gone.as_slice())
-        });
+        let findings = voters.iter().map(|id| Some(self.report_of(*id)?.gone.as_slice()));
         let gone = gone_for_a_majority(&Vec::from_iter(findings));
 
         for (id, node) in &mut self.nodes {

@@ -50,7 +50,9 @@ pub(crate) struct Seekers {
     pub(crate) changes: watch::Sender<u64>,
     pub(crate) shared: watch::Sender<u64>,
     /// Whether this node has known no leader for an election timeout.
-    is_lost: AtomicBool,
+    lacks_leader: AtomicBool,
+    /// Whether a majority of the voters has just lacked a leader too. No other node could have served a client then.
+    pub(crate) is_in_election: AtomicBool,
 }
 
 impl Seekers {
@@ -101,8 +103,9 @@ impl Seekers {
         self.addresses().iter().find(|(known, _)| *known == address).map(|(_, at)| *at)
     }
 
+    /// Whether the cluster may serve without this node.
     pub(crate) fn is_lost(&self) -> bool {
-        self.is_lost.load(Relaxed)
+        self.lacks_leader.load(Relaxed) && !self.is_in_election.load(Relaxed)
     }
 
     fn must_leave(&self, address: IpAddr) -> bool {
@@ -129,20 +132,20 @@ impl LookTimer {
     }
 }
 
-/// Notes whether the node has lost its cluster, until it stops.
+/// Notes whether the node lacks a leader, until it stops.
 pub(super) async fn watch_cluster(proposals: Arc<Proposals>, election: Duration) {
     let mut view = proposals.node.watch();
-    let is_lost = &proposals.sentinel.seekers.is_lost;
+    let lacks_leader = &proposals.sentinel.seekers.lacks_leader;
 
     while view.wait_for(|view| view.leader.is_none()).await.is_ok() {
         if timeout(election, view.wait_for(|view| view.leader.is_some())).await.is_ok() {
             continue;
         }
 
-        is_lost.store(true, Relaxed);
+        lacks_leader.store(true, Relaxed);
         // If the node has stopped, the loop ends.
         let _ = view.wait_for(|view| view.leader.is_some()).await;
-        is_lost.store(false, Relaxed);
+        lacks_leader.store(false, Relaxed);
     }
 }
 

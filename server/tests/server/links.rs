@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(crate) struct Links {
     addresses: Arc<Mutex<BTreeMap<u64, String>>>,
     open: Arc<Mutex<Vec<OpenConnection>>>,
     packets: Arc<AtomicU64>,
+    loses_raft: Arc<AtomicBool>,
 }
 
 impl Links {
@@ -107,6 +108,11 @@ impl Links {
         *self.narrow.lock().unwrap() = Some((from, to));
     }
 
+    /// While this is set, no node can lead, but all still answer each other's questions.
+    pub(crate) fn lose_raft_messages(&self, is_on: bool) {
+        self.loses_raft.store(is_on, Relaxed);
+    }
+
     /// How many pieces of bytes have passed between the nodes.
     pub(crate) fn packets(&self) -> u64 {
         self.packets.load(Relaxed)
@@ -146,9 +152,25 @@ impl Links {
             let is_blocked = self.blocked.lock().unwrap().contains(&connection);
             if !is_stalled && !is_cut && !is_blocked {
                 self.packets.fetch_add(1, Relaxed);
-                to.write_all(&bytes[..length])?;
+                match self.loses_raft.load(Relaxed) {
+                    true => to.write_all(&without_raft_messages(&bytes[..length]))?,
+                    false => to.write_all(&bytes[..length])?,
+                }
             }
         }
         to.shutdown(Shutdown::Both)
     }
+}
+
+/// Drops each whole frame of the kind `Packet`: see `impl/src/tcp/frame.rs`.
+fn without_raft_messages(mut bytes: &[u8]) -> Vec<u8> {
+    let mut kept = Vec::new();
+    while let [b'Q', b'f', _, kind, a, b, c, d, ..] = *bytes
+        && let Some(frame) = bytes.split_off(..12 + u32::from_le_bytes([a, b, c, d]) as usize)
+    {
+        if kind != 1 {
+            kept.extend(frame);
+        }
+    }
+    [&kept, bytes].concat()
 }

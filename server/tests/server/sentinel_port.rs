@@ -39,9 +39,13 @@ impl Sentinels {
 
     pub(crate) fn start_with(program: &Path, password: &'static str) -> Sentinels {
         let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
+        (1..=3).for_each(|id| cluster.use_program(id, program));
+        Sentinels::at_own_ports(cluster, password)
+    }
+
+    fn at_own_ports(mut cluster: Cluster, password: &'static str) -> Sentinels {
         let ports = [(); 3].map(|()| free_port());
         for (id, port) in (1..).zip(ports) {
-            cluster.use_program(id, program);
             cluster.add_arguments(id, &["--sentinel", &format!("127.0.0.1:{port}")]);
         }
         Sentinels::launch(cluster, ports, password)
@@ -267,6 +271,37 @@ fn a_master_whose_links_break_for_a_moment_stays_and_a_killed_one_goes() {
     nodes.kill_in_plain_view(master);
     eventually("the others agree", || nodes.cluster.log(witness).find(&agreement));
     nodes.master(&others(master));
+}
+
+#[test]
+fn a_long_election_changes_no_master_and_disconnects_no_client() {
+    let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
+    // Even on a busy machine, each node answers the others within that time.
+    (1..=3).for_each(|id| cluster.add_arguments(id, &["--election-timeout", "2s"]));
+    let nodes = Sentinels::at_own_ports(cluster, "");
+    let master = nodes.master(&[1, 2, 3]);
+    let mut listener = nodes.listen(master, "SUBSCRIBE +switch-master");
+    let mut writer = Client::new(nodes.cluster.port(master));
+    let losses = |id| nodes.cluster.log(id).matches("this node has lost its leader").count();
+    let before = [1, 2, 3].map(|id| (id, losses(id)));
+
+    nodes.links.lose_raft_messages(true);
+    for (id, earlier) in before {
+        eventually("the node loses its leader", || (losses(id) > earlier).then_some(()));
+    }
+    // A node that is cut off would send its clients away after one timeout.
+    thread::sleep(Duration::from_secs(4));
+    for list in ["MASTER", "REPLICAS"] {
+        let reply = nodes.ask(master, &format!("SENTINEL {list} shop")).unwrap();
+        assert!(reply.contains("flags") && !reply.contains("s_down"), "{reply}");
+    }
+
+    writer.send(request(["INCR", "n"]));
+    thread::sleep(Duration::from_millis(300));
+    nodes.links.lose_raft_messages(false);
+    assert_eq!(writer.reply(), ":1\r\n");
+    assert_eq!(nodes.master(&[1, 2, 3]), master);
+    assert_eq!(words(&listener.call("PING")), "pong ", "no event has come");
 }
 
 #[test]
