@@ -169,7 +169,7 @@ fn clients_in_node_lose_no_update_under_watch_at_a_planned_change() {
 #[test]
 #[ignore = "slow: .ci/long clients"]
 fn node_redis_counts_exactly_through_restarts_of_a_proxy_between_the_nodes() {
-    let nodes = Sentinels::start("word");
+    let nodes = Sentinels::with_election_timeout("3s", "word");
     let writer = LibraryWriter::start("node-redis", "node writer.test.cjs", &nodes, 5);
     writer.recover("start", false);
     let master = nodes.master(&[1, 2, 3]);

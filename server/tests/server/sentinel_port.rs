@@ -43,6 +43,13 @@ impl Sentinels {
         Sentinels::at_own_ports(cluster, password)
     }
 
+    /// For a test whose nodes must reach each other within this time, even on a busy machine.
+    pub(crate) fn with_election_timeout(time: &str, password: &'static str) -> Sentinels {
+        let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
+        (1..=3).for_each(|id| cluster.add_arguments(id, &["--election-timeout", time]));
+        Sentinels::at_own_ports(cluster, password)
+    }
+
     fn at_own_ports(mut cluster: Cluster, password: &'static str) -> Sentinels {
         let ports = [(); 3].map(|()| free_port());
         for (id, port) in (1..).zip(ports) {
@@ -275,10 +282,7 @@ fn a_master_whose_links_break_for_a_moment_stays_and_a_killed_one_goes() {
 
 #[test]
 fn a_long_election_changes_no_master_and_disconnects_no_client() {
-    let mut cluster = Cluster::plan_founding("shop", &[1, 2, 3]);
-    // Even on a busy machine, each node answers the others within that time.
-    (1..=3).for_each(|id| cluster.add_arguments(id, &["--election-timeout", "2s"]));
-    let nodes = Sentinels::at_own_ports(cluster, "");
+    let nodes = Sentinels::with_election_timeout("2s", "");
     let master = nodes.master(&[1, 2, 3]);
     let mut listener = nodes.listen(master, "SUBSCRIBE +switch-master");
     let mut writer = Client::new(nodes.cluster.port(master));
