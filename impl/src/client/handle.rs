@@ -333,8 +333,9 @@ impl Handle {
     /// [durable](crate::DurableState) machine only commits.
     ///
     /// The node first catches up, as for a linearizable [read](Handle::read), so the snapshot has every earlier write.
-    /// If it applies nothing for three election timeouts meanwhile, as without a leader, the snapshot has only what
-    /// the node has applied. If nothing is new, the node writes the latest snapshot again where its files have rotted.
+    /// But the node stops waiting once it has applied nothing for three election timeouts, as without a leader, so
+    /// compare the index with a read's if you rely on that. If nothing is new, the node writes the latest snapshot
+    /// again where its files have rotted.
     ///
     /// # Errors
     /// [`SnapshotError`] says why there is no snapshot.

@@ -4,16 +4,16 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use quorate_spec::{NodeId, ReadView};
+use quorate_spec::{NodeId, ReadView, Refusal};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::abandoned::AbandonedCommands;
 use super::comparing::ComparisonWatch;
 use super::member_change::MemberError;
 use super::preferred::PreferredLeaders;
 use super::session_pool::SessionPool;
-use crate::driver::clients::reads::{ReadLevel, ReadPath};
+use crate::driver::clients::reads::{ReadError, ReadLevel, ReadPath};
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::StopReason;
 use crate::driver::verifier::SharedVerifyError;
@@ -89,7 +89,14 @@ impl SharedParts {
     /// Waits until this node has applied all earlier writes of the cluster, also if its state differs. Gives up once
     /// it has applied nothing for three election timeouts.
     pub(super) async fn try_to_catch_up(&self) {
-        let mut read = pin!(self.reads.read(ReadLevel::ReadIndex));
+        let mut read = pin!(async {
+            while let Err(ReadError::Overloaded | ReadError::Refused(Refusal::LostLeadership)) =
+                self.reads.read(ReadLevel::ReadIndex).await
+            {
+                sleep(self.election_timeout / 10).await;
+            }
+        });
+
         loop {
             let before = self.vitals.now().applied;
             let has_ended = timeout(3 * self.election_timeout, &mut read).await.is_ok();

@@ -47,7 +47,7 @@ pub struct NetLimits {
     /// whose next attempt may be minutes away.
     pub silence: Duration,
     /// The pause after the first failed attempt to connect. It doubles after each further one, up
-    /// to `longest_backoff`. Each pause is shortened by a random part, and ends if an unreachable peer connects.
+    /// to `longest_backoff`. Each pause is shortened by a random part, and may end when the peer connects.
     pub first_backoff: Duration,
     /// The longest pause between two attempts to connect.
     pub longest_backoff: Duration,

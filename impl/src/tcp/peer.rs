@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_spec::NodeId;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{Instrument, info_span};
 
 use super::backoff::Backoff;
@@ -210,6 +210,7 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
     let mut backoff = Backoff::new(limits.first_backoff, limits.longest_backoff, seed);
     let mut outage = Outage::begin();
     let mut last_process = None;
+    let mut has_called_back = false;
     loop {
         let since = Instant::now();
         let mut lasted = Duration::ZERO;
@@ -242,14 +243,17 @@ async fn send_packets(shared: &TransportState, peer: &Peer) {
         let pause = backoff.wait().saturating_sub(lasted);
         // The peer should hear at once that the founding has come further.
         let has_news = shared.book.wait_until(|book| book.register().belonging() != belonging);
-        let has_reason_to_try = async {
+        // A call does not end two pauses in a row, so two nodes that refuse each other cannot keep each other awake.
+        let heeds_calls = !std::mem::take(&mut has_called_back);
+        if !pause.is_zero() {
             tokio::select! {
-                () = has_news => {}
-                // An attempt that has reached nobody was no call. So two nodes cannot keep waking each other.
-                _ = calls.changed(), if matches!(fault, Fault::Unreachable { .. }) => {}
+                () = sleep(pause) => {}
+                () = has_news => backoff.reset(),
+                _ = calls.changed(), if heeds_calls => has_called_back = true,
             }
-        };
-        if !pause.is_zero() && timeout(pause, has_reason_to_try).await.is_ok() {
+        }
+        // A peer that has only just started may refuse the first attempt.
+        if has_called_back && matches!(fault, Fault::Unreachable { .. }) {
             backoff.reset();
         }
     }
@@ -348,7 +352,7 @@ async fn send_letters(shared: &TransportState, peer: &Peer) -> ! {
         if since.elapsed() > limits.longest_backoff {
             backoff.reset();
         }
-        tokio::time::sleep(backoff.wait()).await;
+        sleep(backoff.wait()).await;
     }
 }
 

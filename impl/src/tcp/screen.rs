@@ -69,10 +69,11 @@ mod tests {
         });
         assert_eq!(slow.check(&stream).await, Ok(()));
 
-        // That resets the connections which nobody has accepted.
-        drop(listener);
         let endless = PeerScreen::new(|_, _| pending());
-        let checked = timeout(Duration::from_secs(60), endless.check(&stream)).await;
+        let check = timeout(Duration::from_secs(60), endless.check(&stream));
+        // That resets the connections which nobody has accepted.
+        let close = async { drop(listener) };
+        let (checked, ()) = tokio::join!(biased; check, close);
         assert_eq!(checked, Ok(Err(Fault::Closed)));
         Ok(())
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quorate::testing::Simulation;
 use quorate::{
-    Cluster, Command, Handle, NodeId, ReadLevel, Response, Salvage, SessionLimits, StateMachine,
-    Unhealthy,
+    Cluster, Command, Handle, Limits, NodeId, ReadLevel, Response, Salvage, SessionLimits,
+    StateMachine, Unhealthy,
 };
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -83,7 +83,9 @@ async fn a_cluster_restarts_a_blocking_machine_and_paused_time_waits_for_it() ->
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_has_every_earlier_write_unless_its_node_stays_cut_off() -> Outcome {
     let election = Duration::from_secs(1);
-    let mut cluster = Cluster::new(3, params(election), 1, |_| Blocking::default());
+    let limits = Limits { waiting_reads: 1, ..Limits::default() };
+    let mut cluster =
+        Cluster::new(3, params(election), 1, |_| Blocking::default()).with_limits(limits);
     cluster.start_all()?;
     let leader = leader(&cluster).await;
     let follower = cluster.handles().find(|it| it.id() != leader.id()).ok_or("there are three")?;
@@ -96,7 +98,9 @@ async fn a_snapshot_has_every_earlier_write_unless_its_node_stays_cut_off() -> O
         sleep(election).await;
         cluster.network().heal();
     };
-    assert!(tokio::join!(follower.snapshot(), heal).0? >= written);
+    // This read takes all room, so the snapshot's first reads are refused.
+    let read = follower.read(ReadLevel::ReadIndex);
+    assert!(tokio::join!(biased; read, follower.snapshot(), heal).1? >= written);
 
     for _ in 0..20 {
         let written = follower.propose("forwarded").await?.entry.index;

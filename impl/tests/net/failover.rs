@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use quorate::clock::{Clock, MonotonicClock, span};
 use quorate::memory::MemoryDisk;
-use quorate::tcp::{Fault, NetLimits, Security, TcpOptions, TcpTransport};
+use quorate::tcp::{Fault, LinkState, NetLimits, Security, TcpOptions, TcpTransport};
 use quorate::transport::{Transport, Wire};
 use quorate::{Builder, RunningNode};
 use quorate_spec::{Configuration, Instant, NodeId, Params, Term};
-use tokio::net::TcpSocket;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use crate::journal::Journal;
 use crate::proxy::{Proxy, Weather};
@@ -21,6 +22,42 @@ const TWO: NodeId = NodeId(2);
 /// No test waits for so long.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3_600);
 
+/// Passes the first greeting of each connection on, and then closes the connection.
+struct Cutter {
+    address: String,
+    calls: Arc<AtomicU64>,
+}
+
+impl Cutter {
+    async fn before(end: &End) -> Cutter {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        let address = listener.local_addr().expect("it listens").to_string();
+        let calls = Arc::<AtomicU64>::default();
+        let (counted, behind) = (Arc::clone(&calls), end.address());
+
+        tokio::spawn(async move {
+            while let Ok((caller, _)) = listener.accept().await {
+                counted.fetch_add(1, Ordering::SeqCst);
+                let mut called = TcpStream::connect(&behind).await?;
+                tokio::io::copy(&mut caller.take(114), &mut called).await?;
+                called.read_u8().await?;
+            }
+            std::io::Result::Ok(())
+        });
+        Cutter { address, calls }
+    }
+
+    fn calls(&self) -> u64 {
+        self.calls.load(Ordering::SeqCst)
+    }
+}
+
+fn with_endless_pauses(id: u64) -> TcpOptions {
+    let pause = ELECTION_TIMEOUT;
+    let limits = NetLimits { first_backoff: pause, longest_backoff: pause, ..NetLimits::default() };
+    TcpOptions { limits, ..options(id, Security::Open) }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_that_connects_is_called_back_without_a_pause() -> std::io::Result<()> {
     // This socket keeps the port, and refuses connections.
@@ -29,16 +66,30 @@ async fn a_peer_that_connects_is_called_back_without_a_pause() -> std::io::Resul
     placeholder.bind(([127, 0, 0, 1], 0).into())?;
     let address = placeholder.local_addr()?.to_string();
 
-    let pause = ELECTION_TIMEOUT;
-    let limits = NetLimits { first_backoff: pause, longest_backoff: pause, ..NetLimits::default() };
-    let one = End::start(TcpOptions { limits, ..options(1, Security::Open) }).await;
+    let one = End::start(with_endless_pauses(1)).await;
     one.transport.addresses().set(TWO, address.clone());
     one.down(TWO, |fault| matches!(fault, Fault::Unreachable { .. })).await;
 
     let two = End::start(TcpOptions { listen: address, ..options(2, Security::Open) }).await;
     two.learn(&one);
-    one.connected(TWO).await;
+    // Node 2 may refuse that attempt, because it has not noted yet that it has met node 1.
+    let has_reached = |link| !matches!(link, LinkState::Down(Fault::Unreachable { .. }));
+    eventually("node 1 calls back", || one.link(TWO).is_some_and(has_reached).then_some(())).await;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_nodes_that_refuse_each_other_still_pause() {
+    let start = |id| End::start(with_endless_pauses(id));
+    let (one, two) = (start(1).await, start(2).await);
+    let (to_one, to_two) = (Cutter::before(&one).await, Cutter::before(&two).await);
+    one.transport.addresses().set(TWO, to_two.address.clone());
+    two.transport.addresses().set(one.id(), to_one.address.clone());
+
+    eventually("a node calls back", || (to_two.calls() > 1 || to_one.calls() > 1).then_some(()))
+        .await;
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert!(to_one.calls() <= 2 && to_two.calls() <= 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
