@@ -192,9 +192,14 @@ fn the_keys_that_a_snapshot_replaces_can_be_restored() {
     let mut cluster = found();
     restart_with(&mut cluster, SWAPPED);
     wait_for_verdict(&cluster);
-    let mark = cluster.status(3)["compared"].as_u64();
+    // A later round may have begun since the verdict, and that one calls for no snapshot.
+    let mark: u64 = eventually("it logs its verdict", || {
+        let log = cluster.log(3);
+        let verdict = log.lines().find(|it| it.contains("this node's state differs"))?;
+        verdict.rsplit_once(" index=")?.1.parse().ok()
+    });
     eventually("it saves its verdict", || {
-        (cluster.status(3)["snapshot"].as_u64() >= mark).then_some(())
+        (cluster.status(3)["snapshot"].as_u64() >= Some(mark)).then_some(())
     });
     cluster.stop(3);
 
