@@ -71,7 +71,7 @@ mod tests {
 
         let endless = PeerScreen::new(|_, _| pending());
         let check = timeout(Duration::from_secs(60), endless.check(&stream));
-        // That resets the connections which nobody has accepted.
+        // Closing a listener resets the connections that it has not accepted.
         let close = async { drop(listener) };
         let (checked, ()) = tokio::join!(biased; check, close);
         assert_eq!(checked, Ok(Err(Fault::Closed)));

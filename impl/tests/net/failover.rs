@@ -22,6 +22,8 @@ const TWO: NodeId = NodeId(2);
 /// No test waits for so long.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3_600);
 
+const GREETING_BYTES: u64 = 114;
+
 /// Passes the first greeting of each connection on, and then closes the connection.
 struct Cutter {
     address: String,
@@ -33,13 +35,14 @@ impl Cutter {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
         let address = listener.local_addr().expect("it listens").to_string();
         let calls = Arc::<AtomicU64>::default();
-        let (counted, behind) = (Arc::clone(&calls), end.address());
+        let counted = Arc::clone(&calls);
+        let behind = end.address();
 
         tokio::spawn(async move {
             while let Ok((caller, _)) = listener.accept().await {
                 counted.fetch_add(1, Ordering::SeqCst);
                 let mut called = TcpStream::connect(&behind).await?;
-                tokio::io::copy(&mut caller.take(114), &mut called).await?;
+                tokio::io::copy(&mut caller.take(GREETING_BYTES), &mut called).await?;
                 called.read_u8().await?;
             }
             std::io::Result::Ok(())
@@ -61,10 +64,10 @@ fn with_endless_pauses(id: u64) -> TcpOptions {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_that_connects_is_called_back_without_a_pause() -> std::io::Result<()> {
     // This socket keeps the port, and refuses connections.
-    let placeholder = TcpSocket::new_v4()?;
-    placeholder.set_reuseaddr(true)?;
-    placeholder.bind(([127, 0, 0, 1], 0).into())?;
-    let address = placeholder.local_addr()?.to_string();
+    let refusing = TcpSocket::new_v4()?;
+    refusing.set_reuseaddr(true)?;
+    refusing.bind(([127, 0, 0, 1], 0).into())?;
+    let address = refusing.local_addr()?.to_string();
 
     let one = End::start(with_endless_pauses(1)).await;
     one.transport.addresses().set(TWO, address.clone());
@@ -72,7 +75,7 @@ async fn a_peer_that_connects_is_called_back_without_a_pause() -> std::io::Resul
 
     let two = End::start(TcpOptions { listen: address, ..options(2, Security::Open) }).await;
     two.learn(&one);
-    // Node 2 may refuse that attempt, because it has not noted yet that it has met node 1.
+    // Node 2 may still refuse node 1 as unverified, so any answer counts.
     let has_reached = |link| !matches!(link, LinkState::Down(Fault::Unreachable { .. }));
     eventually("node 1 calls back", || one.link(TWO).is_some_and(has_reached).then_some(())).await;
     Ok(())
@@ -80,9 +83,10 @@ async fn a_peer_that_connects_is_called_back_without_a_pause() -> std::io::Resul
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_nodes_that_refuse_each_other_still_pause() {
-    let start = |id| End::start(with_endless_pauses(id));
-    let (one, two) = (start(1).await, start(2).await);
-    let (to_one, to_two) = (Cutter::before(&one).await, Cutter::before(&two).await);
+    let one = End::start(with_endless_pauses(1)).await;
+    let two = End::start(with_endless_pauses(2)).await;
+    let to_one = Cutter::before(&one).await;
+    let to_two = Cutter::before(&two).await;
     one.transport.addresses().set(TWO, to_two.address.clone());
     two.transport.addresses().set(one.id(), to_one.address.clone());
 
