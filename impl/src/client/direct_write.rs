@@ -125,7 +125,7 @@ impl SentCommand {
                     return;
                 }
 
-                let runtime = node.shared.sessions.runtime.clone();
+                let runtime = node.shared.runtime.clone();
                 let task = runtime.spawn(repeat(node, number, entry, error, deadline));
                 FirstAttempt::Repeated(RequestTask(task))
             }

@@ -21,6 +21,7 @@ use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions::pieces;
 use crate::machine::sessions::{self, SessionId};
+use crate::runtime::task::AbortOnDrop;
 use crate::storage::record::Payload;
 use crate::telemetry::metrics::Sample;
 use crate::telemetry::obstacle::CommitObstacle;
@@ -333,14 +334,19 @@ impl Handle {
     /// [durable](crate::DurableState) machine only commits.
     ///
     /// The node first catches up, as for a linearizable [read](Handle::read), so the snapshot has every earlier write.
-    /// But the node stops waiting once it has applied nothing for three election timeouts, as without a leader, so
-    /// compare the index with a read's if you rely on that. If nothing is new, the node writes the latest snapshot
-    /// again where its files have rotted.
+    /// The node stops waiting once it has applied nothing for three election timeouts, for example without a leader.
+    /// So if the snapshot must be current, compare its index with that of an earlier read.
+    ///
+    /// If nothing is new, the node writes the latest snapshot again where its files have rotted.
     ///
     /// # Errors
     /// [`SnapshotError`] says why there is no snapshot.
     pub async fn snapshot(&self) -> Result<Index, SnapshotError> {
-        self.shared.try_to_catch_up().await;
+        let catching_up = self.shared.runtime.spawn(Arc::clone(&self.shared).try_to_catch_up());
+        let _ends_with_caller = AbortOnDrop(catching_up.abort_handle());
+        // If the runtime has stopped, the request says so.
+        let _ = catching_up.await;
+
         self.request(Control::Snapshot).await?.ok_or(Stopped)?
     }
 

@@ -74,7 +74,7 @@ impl Drop for OpeningProposal<'_> {
     fn drop(&mut self) {
         let Some(proposal) = self.proposal.take() else { return };
         let abandoned = self.node.abandoned.clone();
-        self.node.sessions.runtime.spawn(async move {
+        self.node.runtime.spawn(async move {
             if let Ok(Ok(first)) = timeout(abandoned.patience, proposal).await {
                 abandoned.add(first);
             }

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tokio::runtime;
 use tokio::time::{Instant, timeout_at};
 
 use super::handle::Handle;
@@ -25,8 +24,6 @@ const SHARE: usize = 64;
 pub(crate) struct SessionPool {
     pub(super) limits: SessionLimits,
     pub(super) long_answers: Arc<LongAnswers>,
-    /// The node's runtime, for the task of a write whose first attempt has failed on another thread.
-    pub(super) runtime: runtime::Handle,
     sessions: PlainLock<VecDeque<Arc<Session>>>,
     /// Lets one writer at a time open a session. Each writer is a task, so none is parked with this lock.
     opening: TaskTurn,
@@ -37,7 +34,6 @@ impl SessionPool {
         SessionPool {
             limits,
             long_answers,
-            runtime: runtime::Handle::current(),
             sessions: PlainLock::default(),
             opening: TaskTurn::default(),
         }

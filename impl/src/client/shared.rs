@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use quorate_spec::{NodeId, ReadView, Refusal};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::abandoned::AbandonedCommands;
 use super::comparing::ComparisonWatch;
 use super::member_change::MemberError;
 use super::preferred::PreferredLeaders;
 use super::session_pool::SessionPool;
-use crate::driver::clients::reads::{ReadError, ReadLevel, ReadPath};
+use crate::driver::clients::reads::{ReadError, ReadPath};
 use crate::driver::control::{Control, Status};
 use crate::driver::errors::StopReason;
 use crate::driver::verifier::SharedVerifyError;
@@ -36,6 +36,8 @@ use crate::transport::inbox::Level;
 #[derive(Debug)]
 pub(crate) struct SharedParts {
     pub(crate) id: NodeId,
+    /// For tasks and timers, because a handle's caller may run on another executor.
+    pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) election_timeout: Duration,
     pub(crate) proposer: Proposer,
     /// `None` if the node cannot forward proposals.
@@ -88,14 +90,9 @@ impl SharedParts {
 
     /// Waits until this node has applied all earlier writes of the cluster, also if its state differs. Gives up once
     /// it has applied nothing for three election timeouts.
-    pub(super) async fn try_to_catch_up(&self) {
-        let mut read = pin!(async {
-            while let Err(ReadError::Overloaded | ReadError::Refused(Refusal::LostLeadership)) =
-                self.reads.read(ReadLevel::ReadIndex).await
-            {
-                sleep(self.election_timeout / 10).await;
-            }
-        });
+    pub(super) async fn try_to_catch_up(self: Arc<Self>) {
+        let deposed = Err(ReadError::Refused(Refusal::LostLeadership));
+        let mut read = pin!(async { while self.reads.read_despite_load().await == deposed {} });
 
         loop {
             let before = self.vitals.now().applied;

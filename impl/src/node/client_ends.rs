@@ -97,6 +97,7 @@ impl ClientEnds {
 
         let shared = Arc::new(SharedParts {
             id: driver.node.id(),
+            runtime: tokio::runtime::Handle::current(),
             election_timeout: Duration::from_nanos(driver.protocol.params.election_timeout.0),
             forwarder,
             proposer: self.proposer,

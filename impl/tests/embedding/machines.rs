@@ -98,7 +98,7 @@ async fn a_snapshot_has_every_earlier_write_unless_its_node_stays_cut_off() -> O
         sleep(election).await;
         cluster.network().heal();
     };
-    // This read takes all room, so the snapshot's first reads are refused.
+    // This read takes all the room for the reads of clients.
     let read = follower.read(ReadLevel::ReadIndex);
     assert!(tokio::join!(biased; read, follower.snapshot(), heal).1? >= written);
 
@@ -106,6 +106,17 @@ async fn a_snapshot_has_every_earlier_write_unless_its_node_stays_cut_off() -> O
         let written = follower.propose("forwarded").await?.entry.index;
         assert!(follower.snapshot().await? >= written);
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_snapshot_needs_no_timers_of_its_caller() -> Outcome {
+    let node = alone(builder(1), &Arc::default(), Blocking::default()).await;
+    let written = node.propose("first").await?.entry.index;
+
+    let without_timers = tokio::runtime::Builder::new_current_thread().build()?;
+    let snapshot = tokio::task::spawn_blocking(move || without_timers.block_on(node.snapshot()));
+    assert!(timeout(PATIENCE, snapshot).await??? >= written);
     Ok(())
 }
 

@@ -169,6 +169,15 @@ impl ReadPath {
         self.wait_for(index).await
     }
 
+    /// A linearizable read for the node's own work. It takes no room, so busy clients cannot shut it out.
+    pub(crate) async fn read_despite_load(&self) -> Result<Index, ReadError> {
+        let (reader, answer) = oneshot::channel();
+        self.readers.send(reader).await.map_err(|_| Stopped)?;
+        let index = answer.await.map_err(|_| Stopped)??;
+
+        self.wait_for(index).await
+    }
+
     /// Returns once this index is applied. The read takes room only if it has to wait.
     async fn catch_up_to(&self, index: Index) -> Result<Index, ReadError> {
         if self.published.last_applied() >= index {
