@@ -335,7 +335,8 @@ impl Handle {
     ///
     /// The node first catches up, as for a linearizable [read](Handle::read), so the snapshot has every earlier write.
     /// The node stops waiting once it has applied nothing for three election timeouts, for example without a leader.
-    /// So if the snapshot must be current, compare its index with that of an earlier read.
+    /// To be sure that the snapshot is current, call [`Handle::read`] first. The snapshot's index must be at least the
+    /// read's index.
     ///
     /// If nothing is new, the node writes the latest snapshot again where its files have rotted.
     ///
