@@ -6,6 +6,7 @@ use std::time::Instant;
 use quorate_spec::{Index, NodeId, ReadView, Target, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::client::detached::RequestTask;
 use crate::client::long_commands::BegunCommand;
 use crate::client::retry::{on_runtime_clock, retry};
 use crate::client::session::Session;
@@ -21,7 +22,6 @@ use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
 use crate::machine::sessions::pieces;
 use crate::machine::sessions::{self, SessionId};
-use crate::runtime::task::AbortOnDrop;
 use crate::storage::record::Payload;
 use crate::telemetry::metrics::Sample;
 use crate::telemetry::obstacle::CommitObstacle;
@@ -344,10 +344,7 @@ impl Handle {
     /// [`SnapshotError`] says why there is no snapshot.
     pub async fn snapshot(&self) -> Result<Index, SnapshotError> {
         let catching_up = self.shared.runtime.spawn(Arc::clone(&self.shared).try_to_catch_up());
-        let _ends_with_caller = AbortOnDrop(catching_up.abort_handle());
-        // If the runtime has stopped, the request says so.
-        let _ = catching_up.await;
-
+        RequestTask(catching_up).outcome().await.ok_or(Stopped)?;
         self.request(Control::Snapshot).await?.ok_or(Stopped)?
     }
 
