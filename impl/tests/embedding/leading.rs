@@ -2,21 +2,30 @@
 
 use std::assert_matches;
 use std::sync::{Arc, Barrier};
+use std::time::Duration;
 
 use quorate::memory::{MemoryDisk, Network};
 use quorate::spec::Configuration;
 use quorate::testing::NoState;
-use quorate::{Limits, NodeId, ProposeError, ReplicaError, RunningNode, StopReason, Stopped, Term};
+use quorate::{
+    Cluster, Limits, NodeId, ProposeError, ReplicaError, RunningNode, StopReason, Stopped, Term,
+    TypedMachine,
+};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::patience::{eventually_async, soon};
-use crate::rig::{Outcome, builder, entries, leader, three, three_sums};
+use crate::rig::{Outcome, builder, entries, leader, params, sums_of, three};
 
 #[tokio::test(start_paused = true)]
 async fn the_task_moves_with_the_leadership_and_begins_with_all_earlier_writes() -> Outcome {
-    let (mut cluster, nodes) = three_sums(Limits::default()).await;
+    // A comparison could add an entry to the log just before a task begins.
+    let params = params(Duration::from_secs(10));
+    let mut cluster = Cluster::new(3, params, 1, |_| TypedMachine::default()).without_comparison();
+    cluster.start_all()?;
+    let nodes = sums_of(&cluster).await;
+
     let ((began, mut tasks), mut runners) = (mpsc::unbounded_channel(), JoinSet::new());
     for (at, node) in nodes.iter().cloned().enumerate() {
         let began = began.clone();

@@ -52,12 +52,18 @@ pub(crate) fn replica<S: State>(node: &Handle) -> Replica<S> {
 /// A cluster and its replicas, the leader first.
 pub(crate) async fn three_sums(limits: Limits) -> (Cluster<TypedMachine<Sum>>, Vec<Replica<Sum>>) {
     let cluster = three(limits);
-    let leader = leader(&cluster).await.id();
+    let nodes = sums_of(&cluster).await;
+    (cluster, nodes)
+}
+
+/// The leader comes first.
+pub(crate) async fn sums_of(cluster: &Cluster<TypedMachine<Sum>>) -> Vec<Replica<Sum>> {
+    let leader = leader(cluster).await.id();
     // The leader raises the library's level meanwhile, so no test counts that entry.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let mut nodes: Vec<Replica<Sum>> = cluster.handles().map(replica).collect();
     nodes.sort_by_key(|node| node.handle().id() != leader);
-    (cluster, nodes)
+    nodes
 }
 
 pub(crate) async fn leader(cluster: &Cluster<impl StateMachine>) -> Handle {
