@@ -103,10 +103,14 @@
 //! # Long commands
 //!
 //! A command of more than 64 KiB is logged in pieces of that size, and applied when the last piece
-//! is committed. So heartbeats and other clients' commands wait for one piece at most, even on a
-//! slow network. The price is one commit per piece. If the client stops before the last piece is
-//! logged, the command is never applied, and the nodes drop its pieces: at once, or after about ten
-//! seconds if the client's node has died.
+//! is committed. So heartbeats and other clients' commands never wait for the whole command.
+//!
+//! A follower forwards one piece per commit. The leader puts up to eight pieces into one commit, and
+//! chooses their number by the time of the last commit. It aims at three times the time of a single
+//! piece, or at a quarter of the election timeout if that is shorter.
+//!
+//! If the client stops before the last piece is logged, the command is never applied, and the nodes
+//! drop its pieces: at once, or after about ten seconds if the client's node has died.
 //!
 //! # Memory is bounded
 //!

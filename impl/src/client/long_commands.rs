@@ -4,14 +4,17 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use quorate_spec::{Index, Term};
-use tokio::time::timeout;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::{Instant, timeout};
 
 use super::abandoned::AbandonedCommands;
 use super::handle::Handle;
+use super::piece_pace::PiecePace;
 use super::shared::SharedParts;
 use crate::driver::clients::reads::ReadLevel;
 use crate::machine::Applied;
 use crate::machine::errors::ProposeError;
+use crate::machine::pending::Recipient;
 use crate::machine::sessions;
 use crate::machine::sessions::pieces::{self, Piece};
 use crate::runtime::lock::{PlainLock, lock};
@@ -83,7 +86,7 @@ impl Drop for OpeningProposal<'_> {
 }
 
 impl Handle {
-    /// Proposes each piece after the previous one was applied. So one long command never occupies the network
+    /// Proposes a few pieces after the previous ones were applied. So one long command never occupies the network
     /// and the disks for long. All attempts with one `begun` must have the same command.
     pub(super) async fn propose_in_pieces(
         &self,
@@ -92,15 +95,19 @@ impl Handle {
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
         let mut attempt = Attempt { begun, pieces: lock(&begun.0).take() };
-        let outcome = self.propose_missing_pieces(entry, &mut attempt, only_in).await;
+        let pace = PiecePace::new(self.shared.election_timeout);
+        let outcome = self.propose_missing_pieces(entry, &mut attempt, pace, only_in).await;
 
-        // The leader discards a command that pauses for long. Nothing was applied then, so it can begin again.
+        // The nodes discard a command that pauses for long, or whose round has lost a piece in its middle. Nothing was
+        // applied then, so it can begin again.
         if outcome == Err(ProposeError::Overloaded)
             && let Some(first) = attempt.first()
             && self.logged_bytes(first).await == Ok(0)
         {
             attempt.forget_pieces();
-            return self.propose_missing_pieces(entry, &mut attempt, only_in).await;
+            return self
+                .propose_missing_pieces(entry, &mut attempt, PiecePace::SINGLE, only_in)
+                .await;
         }
         outcome
     }
@@ -110,9 +117,10 @@ impl Handle {
         &self,
         entry: &Payload,
         attempt: &mut Attempt<'_>,
+        pace: PiecePace,
         only_in: Option<Term>,
     ) -> Result<Applied, ProposeError> {
-        let mut room = self.shared.proposer.room_for(entry)?;
+        let room = self.shared.proposer.room_for(entry)?;
         let logged = match attempt.first() {
             Some(first) => self.logged_bytes(first).await?,
             None => 0,
@@ -121,46 +129,99 @@ impl Handle {
             attempt.forget_pieces();
         }
 
-        for piece in pieces::cut(entry) {
-            // Each piece reserves its own room, so the command gives up that much.
-            drop(room.split(room.num_permits().min(pieces::PIECE)));
-            if piece.offset < logged {
-                continue;
-            }
+        let missing: Vec<Piece<'_>> = pieces::cut(entry).filter(|it| it.offset >= logged).collect();
+        let Some((&last, earlier)) = missing.split_last() else { return Err(ProposeError::Lost) };
 
-            match self.propose_piece(piece, attempt, only_in).await {
-                Ok(Some(applied)) => return Ok(applied),
-                Ok(None) => {}
-                // Without its last piece the command is never applied.
-                Err(ProposeError::OutcomeUnknown) if !piece.is_last => break,
-                // A late piece of an earlier attempt came first, so the nodes have dropped all pieces.
-                Err(ProposeError::Unreadable) if logged > 0 => break,
+        // A late piece of an earlier attempt came first, so the nodes have dropped all pieces.
+        let after_late_piece = |error| match error {
+            ProposeError::Unreadable if logged > 0 => ProposeError::Lost,
+            error => error,
+        };
+        match self.propose_earlier_pieces(earlier, room, attempt, pace, only_in).await {
+            Ok(()) => {}
+            // Without its last piece the command is never applied.
+            Err(ProposeError::OutcomeUnknown) => return Err(ProposeError::Lost),
+            Err(error) => return Err(after_late_piece(error)),
+        }
+
+        let last = sessions::piece(Piece { first: attempt.first(), ..last });
+        let applied = self.send_to_leader(last, only_in).await.map_err(after_late_piece)?;
+        attempt.forget_pieces();
+        Ok(applied)
+    }
+
+    /// Proposes pieces that do not complete the command, in rounds.
+    async fn propose_earlier_pieces(
+        &self,
+        mut missing: &[Piece<'_>],
+        mut room: OwnedSemaphorePermit,
+        attempt: &mut Attempt<'_>,
+        mut pace: PiecePace,
+        only_in: Option<Term>,
+    ) -> Result<(), ProposeError> {
+        let length = room.num_permits();
+
+        while !missing.is_empty() {
+            // Only the leader's own queue keeps the order of the pieces.
+            let view = self.view();
+            let most = if view.leader == Some(self.shared.id) { pace.pieces() } else { 1 };
+            let round = &missing[..most.min(missing.len())];
+
+            // Each piece reserves its own room, so the command keeps only the room of the later ones.
+            let later =
+                length.saturating_sub(round[0].offset as usize + round.len() * pieces::PIECE);
+            drop(room.split(room.num_permits().saturating_sub(later)));
+
+            let first = attempt.first();
+            let entry = |piece: &Piece<'_>| sessions::piece(Piece { first, ..*piece });
+            let began = Instant::now();
+            let applied = match round {
+                [piece] if first.is_none() => {
+                    attempt.pieces = Some(self.propose_first_piece(entry(piece), only_in).await?);
+                    1
+                }
+                [piece] => self.send_to_leader(entry(piece), only_in).await.map(|_| 1)?,
+                _ => {
+                    self.check_proposer(only_in)?;
+                    let term = only_in.unwrap_or(view.term);
+                    self.propose_together(term, round.iter().map(entry).collect()).await?
+                }
+            };
+
+            if applied == round.len() {
+                pace.note_round(applied, began.elapsed());
+            } else {
+                // A single piece is forwarded to a new leader, and its refusal reaches the caller.
+                pace = PiecePace::SINGLE;
+            }
+            missing = &missing[applied..];
+        }
+        Ok(())
+    }
+
+    /// Proposes the entries in their order, as the leader of `term`. Returns how many were applied before the first
+    /// refusal.
+    async fn propose_together(
+        &self,
+        term: Term,
+        entries: Vec<Payload>,
+    ) -> Result<usize, ProposeError> {
+        let mut outcomes = Vec::new();
+        for entry in entries {
+            let (client, outcome) = oneshot::channel();
+            self.shared.proposer.enqueue(entry, Some(term), None, Recipient::Channel(client));
+            outcomes.push(outcome);
+        }
+
+        let mut applied = 0;
+        for outcome in outcomes {
+            match outcome.await.unwrap_or(Err(ProposeError::OutcomeUnknown)) {
+                Ok(_) => applied += 1,
+                Err(ProposeError::Overloaded | ProposeError::NotLeader { .. }) => break,
                 Err(error) => return Err(error),
             }
         }
-        Err(ProposeError::Lost)
-    }
-
-    /// Returns the command's answer if this piece has completed the command.
-    async fn propose_piece(
-        &self,
-        piece: Piece<'_>,
-        attempt: &mut Attempt<'_>,
-        only_in: Option<Term>,
-    ) -> Result<Option<Applied>, ProposeError> {
-        let first = attempt.first();
-        let entry = sessions::piece(Piece { first, ..piece });
-        if first.is_none() {
-            attempt.pieces = Some(self.propose_first_piece(entry, only_in).await?);
-            return Ok(None);
-        }
-
-        let applied = self.send_to_leader(entry, only_in).await?;
-        if !piece.is_last {
-            return Ok(None);
-        }
-        attempt.forget_pieces();
-        Ok(Some(applied))
+        Ok(applied)
     }
 
     /// A long entry has at least two pieces, so the first one never completes it.

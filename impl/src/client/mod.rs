@@ -13,6 +13,7 @@ mod long_commands;
 pub(crate) mod member_change;
 pub(crate) mod membership;
 mod newcomers;
+mod piece_pace;
 pub(crate) mod preferred;
 pub(crate) mod promises;
 mod quorum_check;

@@ -13,6 +13,7 @@ mod lease_clock;
 mod leases;
 mod led;
 mod levels;
+mod long_commands;
 #[path = "../common/members.rs"]
 mod members;
 mod membership;

@@ -38,7 +38,7 @@ async fn a_session_waits_for_a_leader_until_its_deadline() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_long_command_continues_where_it_stopped() {
-    const PIECES: u64 = 64;
+    const PIECES: u64 = 128;
     let (lab, attempts) = (Lab::start(1), AtomicUsize::new(0));
     let node = lab.handle(lab.leader().await.0);
     let session =

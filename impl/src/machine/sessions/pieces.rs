@@ -1,7 +1,7 @@
 //! Logs long commands in pieces. As one entry, a long command would delay everything behind it,
 //! including heartbeats, for as long as it takes to send.
 //!
-//! The client's node proposes one piece after the other, so other commands get in between. Every
+//! The client's node proposes a few pieces at a time, so other commands get in between. Every
 //! node stores the pieces until the last one arrives, and applies the whole command at that entry.
 //! The stored pieces depend only on the log. So they are the same on every node, and they are part
 //! of every snapshot.
