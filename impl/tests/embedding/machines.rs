@@ -109,6 +109,64 @@ async fn a_snapshot_has_every_earlier_write_unless_its_node_stays_cut_off() -> O
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_waits_for_a_slow_machine_for_as_long_as_it_makes_progress() -> Outcome {
+    let election = Duration::from_secs(1);
+    let counts: [Arc<Mutex<u64>>; 3] = Default::default();
+    let count_of = move |id: NodeId| Arc::clone(&counts[id.0 as usize - 1]);
+    let machines_count = count_of.clone();
+    let limits = Limits { entries_per_batch: 1, batches: 1, ..Limits::default() };
+    let cluster = Cluster::new(3, params(election), 1, move |id| Blocking(machines_count(id)));
+    let mut cluster = cluster.with_limits(limits).without_comparison();
+    cluster.start_all()?;
+    let leader = leader(&cluster).await;
+    let follower = cluster.handles().find(|it| it.id() != leader.id()).ok_or("there are three")?;
+
+    let count = count_of(follower.id());
+    let mut held = count.lock().await;
+    let mut written = leader.propose("first").await?.entry.index;
+    for _ in 0..5 {
+        written = leader.propose("another").await?.entry.index;
+    }
+
+    // The lock is fair, so the machine applies one command in each turn.
+    let apply_slowly = async {
+        while *held < 6 {
+            sleep(election).await;
+            drop(held);
+            held = count.lock().await;
+        }
+        drop(held);
+    };
+    assert!(tokio::join!(follower.snapshot(), apply_slowly).0? >= written);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_at_a_deposed_leader_has_the_writes_of_its_successor() -> Outcome {
+    let election = PATIENCE / 4;
+    let mut cluster = Cluster::new(3, params(election), 1, |_| Blocking::default());
+    cluster.start_all()?;
+    let old = leader(&cluster).await;
+    let others: Vec<_> = cluster.handles().filter(|it| it.id() != old.id()).collect();
+    old.propose("first").await?;
+    sleep(election).await;
+
+    // The old leader hands over, and hears nothing more.
+    others.iter().for_each(|other| cluster.network().cut(other.id(), old.id()));
+    assert!(timeout(election / 10, old.transfer(others[0].id())).await.is_err());
+    let written = others[0].propose("second").await?.entry.index;
+    assert_eq!(old.view().leader, Some(old.id()));
+
+    let heal = async {
+        eventually_async("it steps down", async || old.view().leader.is_none().then_some(())).await;
+        sleep(election / 10).await;
+        cluster.network().heal();
+    };
+    assert!(tokio::join!(old.snapshot(), heal).0? >= written);
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_snapshot_needs_no_timers_of_its_caller() -> Outcome {
     let node = alone(builder(1), &Arc::default(), Blocking::default()).await;
