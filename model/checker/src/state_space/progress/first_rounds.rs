@@ -82,7 +82,7 @@ pub(super) fn server_at_start(
     peers_with_snapshot: u8,
 ) -> Interned<Server> {
     // Only this server acts, so copies of it can fill the other places.
-    let copies: Servers = smallvec::from_elem(server, model.slice.servers);
+    let copies = Servers::from_elem(server, model.slice.servers);
     let mut run = BenignRun::new(model, copies, 0, 0);
 
     let id = server.node.id();
