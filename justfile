@@ -97,7 +97,7 @@ campaign *ARGUMENTS:
     cargo build -p quorate-server -p quorate-campaign --locked
     target/debug/campaign {{ARGUMENTS}}
 
-# Hostile bytes for a minute each: from the network, and on the disk (nightly)
+# Hostile bytes for a minute each: from the network, and on the disk
 [group('more tests')]
 fuzz:
     .ci/fuzz
