@@ -1,6 +1,6 @@
 //! Asks the other nodes' Sentinels how they are, for `master_choice.rs` and for this node's own Sentinel.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -137,6 +137,7 @@ impl Admin {
             let is_member = self.proposals.refuse_if_removed().is_ok();
             sentinel.show(if has_cluster && is_member { survey.view(quorum) } else { None });
             sentinel.counts.send_replace(self.count_members(&survey, &members));
+            sentinel.silent.send_replace(survey.silent());
 
             let next =
                 if survey.misses_master(&self) { end.min(Instant::now() + HURRY) } else { end };
@@ -316,6 +317,11 @@ impl SentinelSurvey {
         let Some(node) = self.nodes.get(&id) else { return false };
         let is_shut_out = node.report.as_ref().is_some_and(|it| it.is_shut_out);
         !is_shut_out && !node.is_unreachable && node.silent_rounds <= self.patience
+    }
+
+    fn silent(&self) -> BTreeSet<NodeId> {
+        let silent = self.nodes.iter().filter(|(_, node)| node.silent_rounds > self.patience);
+        silent.map(|(id, _)| *id).collect()
     }
 
     fn serving(&self) -> Vec<u64> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quorate::{AskError, NodeId};
+use quorate::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -26,7 +26,7 @@ use crate::store::subscribers::{Subscribers, Topic};
 const QUESTION_BYTES: usize = 32 << 10;
 const ANSWER_BYTES: usize = 16 << 20;
 const OVERHEAD: usize = 16;
-/// The pause before a member is asked again, and between two looks at whether it is down.
+/// The pause before a member is asked again.
 const PAUSE: Duration = Duration::from_millis(20);
 const NO_ANSWER: &str = "another node has not counted its subscribers in time";
 
@@ -150,62 +150,58 @@ impl Proposals {
         self.refuse_if_removed().map_err(|error| error.to_string())?;
         let _turn = self.census_turns.0.acquire().await;
 
-        self.await_view().await;
-        self.sentinel.view().ok_or_else(no_cluster)?;
         let status = self.node.status().await.map_err(|_| no_cluster())?;
         let others = status.configuration.members().filter(|id| *id != status.id);
 
         // This is `AdminRequest::Census`.
         let question = serde_json::json!({ "Census": question }).to_string();
         let ask = |id| Arc::clone(self).ask_member(id, question.clone());
+        let answers = JoinSet::from_iter(others.map(ask)).join_all().await;
+        let answers = BTreeMap::from_iter(answers.into_iter().flatten());
+
+        // Otherwise this node may be the one that is cut off.
+        let voters = &status.configuration.voters;
+        let heard = voters.iter().filter(|id| **id == status.id || answers.contains_key(id));
+        if 2 * heard.count() <= voters.len() {
+            return Err(no_cluster());
+        }
+
         let mut sum = Census::default();
-        for census in JoinSet::from_iter(others.map(ask)).join_all().await {
+        for census in answers.into_values() {
             let Census { channels, patterns } = census.ok_or(REPLY_TOO_LONG)?;
             for (channel, subscribers) in channels {
                 *sum.channels.entry(channel).or_default() += subscribers;
             }
             sum.patterns.extend(patterns);
         }
-
-        // Otherwise this node may be the one that is cut off.
-        let voters = &status.configuration.voters;
-        let heard = voters.iter().filter(|id| self.is_silent(**id) == Some(false)).count();
-        if 2 * heard > voters.len() { Ok(sum) } else { Err(no_cluster()) }
+        Ok(sum)
     }
 
-    /// Asks until the member answers, or counts as down.
-    async fn ask_member(self: Arc<Self>, id: NodeId, question: String) -> Option<Census> {
+    /// Asks until the member answers. `None` once it counts as down.
+    async fn ask_member(
+        self: Arc<Self>,
+        id: NodeId,
+        question: String,
+    ) -> Option<(NodeId, Option<Census>)> {
         let answered = async {
             loop {
                 match self.node.ask(id, question.clone()).await {
-                    Ok(answer) => return Some(answer),
-                    // This node has not heard from the member since its own start.
-                    Err(AskError::Unreachable(_)) if self.is_silent(id).is_none() => return None,
+                    Ok(answer) => return answer,
                     Err(_) => sleep(PAUSE).await,
                 }
             }
         };
-        let is_down = async {
-            while self.is_silent(id) != Some(true) {
-                sleep(PAUSE).await;
-            }
-        };
-
+        let mut silent = self.sentinel.silent.subscribe();
         let answer = tokio::select! {
             biased;
-            () = is_down => None,
+            _ = silent.wait_for(|members| members.contains(&id)) => return None,
             answer = answered => answer,
         };
-        // A node of an earlier release refuses the question.
-        let read = |answer: Vec<u8>| aside(answer.len(), || serde_json::from_slice(&answer).ok());
-        let answer: Option<Result<Option<Census>, (u16, String)>> = answer.and_then(read);
-        answer.and_then(Result::ok).unwrap_or(Some(Census::default()))
-    }
 
-    /// Whether the member has not answered this node's Sentinel for too long. `None` if that does not know it.
-    fn is_silent(&self, id: NodeId) -> Option<bool> {
-        let view = self.sentinel.view()?;
-        Some(view.nodes.get(&id)?.silent > view.down_after)
+        // A node of an earlier release refuses the question.
+        let answer: Option<Result<Option<Census>, (u16, String)>> =
+            aside(answer.len(), || serde_json::from_slice(&answer).ok());
+        Some((id, answer.and_then(Result::ok).unwrap_or(Some(Census::default()))))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The Sentinel of a node, which answers `SENTINEL` at the port for data and at `--sentinel`.
 //! `admin/master_choice.rs` decides which node it names as the master.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -48,6 +49,8 @@ pub(crate) struct Sentinel {
     pub(crate) port: Option<Arc<SentinelPort>>,
     pub(crate) seekers: Seekers,
     pub(crate) counts: watch::Sender<MemberCounts>,
+    /// The members that have not answered for an election timeout. Unlike the view, this needs no master.
+    pub(crate) silent: watch::Sender<BTreeSet<NodeId>>,
     /// The subscribers at the port for data.
     subscribers: Arc<Subscribers>,
     /// `None` while the node cannot know who serves.
@@ -84,6 +87,7 @@ impl Sentinel {
             port,
             seekers: Seekers::default(),
             counts: watch::Sender::default(),
+            silent: watch::Sender::default(),
             subscribers,
             view: watch::Sender::default(),
             history: Mutex::default(),

@@ -7,6 +7,7 @@ use quorate_test_support::manual;
 
 use crate::client::{Client, request};
 use crate::cluster::{Cluster, Process, eventually, free_port, has};
+use crate::links::Links;
 use crate::sentinel_port::words;
 
 fn subscriber(port: u16, commands: &[&str]) -> Client {
@@ -78,6 +79,30 @@ fn each_node_counts_the_subscribers_of_all_nodes_that_are_up() {
     // Without a majority, the node cannot know who else has subscribers.
     cluster.kill(2);
     counter.check(&[("PUBSUB NUMPAT", "-TRYAGAIN")]);
+}
+
+#[test]
+fn a_node_that_has_never_reached_the_sentinel_master_counts_the_other_subscribers() {
+    let mut cluster = patient_cluster();
+    let links = Links::between(&mut cluster);
+    cluster.start_all();
+    let named = ask(cluster.port(1), "SENTINEL GET-MASTER-ADDR-BY-NAME counts");
+    let is_master = |id: &u64| named.ends_with(&format!(" {}", cluster.port(*id)));
+    let master = (1..=3).find(is_master).expect(&named);
+    let [leader, restarted] = [master % 3 + 1, (master + 1) % 3 + 1];
+
+    cluster.operate(leader, &["transfer", &leader.to_string()]);
+    cluster.kill(restarted);
+    links.block(&[(master, restarted), (restarted, master)]);
+    cluster.start(restarted);
+
+    let _subscribers = [1, 2, 3].map(|id| subscriber(cluster.port(id), &["SUBSCRIBE room"]));
+    assert_eq!(ask(cluster.port(restarted), "PUBSUB NUMSUB room"), "room :2");
+
+    links.block(&[]);
+    eventually("the master's subscriber counts again", || {
+        (ask(cluster.port(restarted), "PUBSUB NUMSUB room") == "room :3").then_some(())
+    });
 }
 
 /// HAProxy with the manual's configuration, for these nodes and their ports for monitoring.
