@@ -177,7 +177,7 @@ impl Proposals {
         Ok(sum)
     }
 
-    /// Asks until the member answers. `None` once it counts as down.
+    /// Asks until the member answers. `None` once it counts as down, or is removed.
     async fn ask_member(
         self: Arc<Self>,
         id: NodeId,
@@ -185,17 +185,20 @@ impl Proposals {
     ) -> Option<(NodeId, Option<Census>)> {
         let answered = async {
             loop {
-                match self.node.ask(id, question.clone()).await {
-                    Ok(answer) => return answer,
-                    Err(_) => sleep(PAUSE).await,
+                if let Ok(answer) = self.node.ask(id, question.clone()).await {
+                    return Some(answer);
                 }
+                if !self.node.status().await.ok()?.configuration.is_member(id) {
+                    return None;
+                }
+                sleep(PAUSE).await;
             }
         };
         let mut silent = self.sentinel.silent.subscribe();
         let answer = tokio::select! {
             biased;
             _ = silent.wait_for(|members| members.contains(&id)) => return None,
-            answer = answered => answer,
+            answer = answered => answer?,
         };
 
         // A node of an earlier release refuses the question.

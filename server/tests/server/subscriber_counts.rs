@@ -8,7 +8,7 @@ use quorate_test_support::manual;
 use crate::client::{Client, request};
 use crate::cluster::{Cluster, Process, eventually, free_port, has};
 use crate::links::Links;
-use crate::sentinel_port::words;
+use crate::sentinel_port::{others, words};
 
 fn subscriber(port: u16, commands: &[&str]) -> Client {
     eventually("the node takes a subscriber", || {
@@ -32,6 +32,14 @@ fn patient_cluster() -> Cluster {
     let mut cluster = Cluster::plan_founding("counts", &[1, 2, 3]);
     (1..=3).for_each(|id| cluster.add_arguments(id, &["--election-timeout", "3s"]));
     cluster
+}
+
+fn sentinel_master(cluster: &Cluster) -> u64 {
+    eventually("Sentinel names a master", || {
+        let mut client = Client::try_new(cluster.port(1)).ok()?;
+        let named = words(&client.try_call("SENTINEL GET-MASTER-ADDR-BY-NAME counts").ok()?);
+        (1..=3).find(|id| named == format!("127.0.0.1 {}", cluster.port(*id)))
+    })
 }
 
 #[test]
@@ -86,10 +94,8 @@ fn a_node_that_has_never_reached_the_sentinel_master_counts_the_other_subscriber
     let mut cluster = patient_cluster();
     let links = Links::between(&mut cluster);
     cluster.start_all();
-    let named = ask(cluster.port(1), "SENTINEL GET-MASTER-ADDR-BY-NAME counts");
-    let is_master = |id: &u64| named.ends_with(&format!(" {}", cluster.port(*id)));
-    let master = (1..=3).find(is_master).expect(&named);
-    let [leader, restarted] = [master % 3 + 1, (master + 1) % 3 + 1];
+    let master = sentinel_master(&cluster);
+    let [leader, restarted] = others(master);
 
     cluster.operate(leader, &["transfer", &leader.to_string()]);
     cluster.kill(restarted);
@@ -103,6 +109,23 @@ fn a_node_that_has_never_reached_the_sentinel_master_counts_the_other_subscriber
     eventually("the master's subscriber counts again", || {
         (ask(cluster.port(restarted), "PUBSUB NUMSUB room") == "room :3").then_some(())
     });
+}
+
+#[test]
+fn a_count_stops_waiting_for_a_member_that_is_removed() {
+    let mut cluster = patient_cluster();
+    cluster.start_all();
+    let master = sentinel_master(&cluster);
+    let [_, removed] = others(master);
+    cluster.operate(master, &["transfer", &master.to_string()]);
+    let _subscribers = [1, 2, 3].map(|id| subscriber(cluster.port(id), &["SUBSCRIBE room"]));
+    assert_eq!(ask(cluster.port(master), "PUBSUB NUMSUB room"), "room :3");
+
+    cluster.kill(removed);
+    let mut counter = Client::new(cluster.port(master));
+    counter.send(request(["PUBSUB", "NUMSUB", "room"]));
+    cluster.operate(master, &["members", "remove", &removed.to_string()]);
+    assert_eq!(words(&counter.reply()), "room :2");
 }
 
 /// HAProxy with the manual's configuration, for these nodes and their ports for monitoring.
