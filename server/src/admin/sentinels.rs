@@ -36,6 +36,7 @@ const HURRY: Duration = Duration::from_millis(10);
 #[derive(Default)]
 pub(crate) struct SharedFindings {
     naming: watch::Sender<Option<Naming>>,
+    master: watch::Sender<Option<MasterAddresses>>,
     serving: watch::Sender<Vec<u64>>,
     /// The nodes whose port for clients is vacant.
     vacant: watch::Sender<Vec<u64>>,
@@ -62,12 +63,24 @@ pub(super) struct SentinelReport {
     gone: Vec<u64>,
     /// The nodes that have served in its last round.
     serving: Vec<u64>,
+    /// For a node that has never reached the master.
+    master: Option<MasterAddresses>,
+}
+
+/// The addresses in the master's own report.
+#[derive(Serialize, Deserialize, Clone)]
+struct MasterAddresses {
+    node: u64,
+    clients: String,
+    sentinel: String,
 }
 
 /// What this node knows of one node's Sentinel.
 #[derive(Default)]
 struct WatchedSentinel {
     report: Option<SentinelReport>,
+    /// What another node has said of this one as its master.
+    hearsay: Option<MasterAddresses>,
     declines: bool,
     /// Whether the last question could not be sent.
     is_unreachable: bool,
@@ -127,6 +140,7 @@ impl Admin {
             survey.choose(&self).await;
 
             self.share_naming(survey.choice.naming());
+            self.findings.master.send_replace(survey.master_addresses());
             self.findings.serving.send_replace(survey.serving());
             let quorum = voters.len() / 2 + 1;
             let answering = voters.iter().filter(|id| survey.hears(**id)).count();
@@ -194,6 +208,7 @@ impl Admin {
             applied: self.node.vitals().now().applied.0,
             gone,
             serving: self.findings.serving.borrow().clone(),
+            master: self.findings.master.borrow().clone(),
         }
     }
 }
@@ -291,6 +306,11 @@ impl SentinelSurvey {
                 self.choice = self.choice.step(ChoiceEvent::Heard(report.naming));
                 let seekers = &admin.proposals.sentinel.seekers;
                 report.seekers.iter().for_each(|it| _ = seekers.add(*it, AskedAt::DataPort));
+                if let Some(master) = &report.master
+                    && let Some(node) = self.nodes.get_mut(&NodeId(master.node))
+                {
+                    node.hearsay = Some(master.clone());
+                }
             }
             if let Some(node) = self.nodes.get_mut(&id) {
                 node.port = port.unwrap_or(node.port);
@@ -317,6 +337,13 @@ impl SentinelSurvey {
         let Some(node) = self.nodes.get(&id) else { return false };
         let is_shut_out = node.report.as_ref().is_some_and(|it| it.is_shut_out);
         !is_shut_out && !node.is_unreachable && node.silent_rounds <= self.patience
+    }
+
+    fn master_addresses(&self) -> Option<MasterAddresses> {
+        let node = self.choice.naming()?.node;
+        let SentinelReport { clients, sentinel, .. } =
+            self.nodes.get(&NodeId(node))?.report.as_ref()?;
+        Some(MasterAddresses { node, clients: clients.clone(), sentinel: sentinel.clone() })
     }
 
     fn silent(&self) -> BTreeSet<NodeId> {
@@ -348,9 +375,10 @@ impl SentinelSurvey {
         let mut nodes = BTreeMap::new();
         let mut is_agreed = true;
         for (id, node) in &self.nodes {
-            let Some(report) = &node.report else { continue };
+            let Some((clients, sentinel)) = node.addresses() else { continue };
+            let report = node.report.as_ref();
             let serves = node.fitness(self.patience) == Fitness::Serves;
-            is_agreed &= !serves || report.naming == Some(naming);
+            is_agreed &= !serves || report.is_some_and(|it| it.naming == Some(naming));
 
             // A master that is cut off counts as down before it sends its clients away, although it is replaced
             // later. If node-redis returns to it in between, that library drops its subscriptions for good.
@@ -358,9 +386,8 @@ impl SentinelSurvey {
             // Only the link between the two may be broken. node-redis waits while its Sentinel calls the master down.
             let may_serve = id.0 == naming.node && !node.is_gone && !node.declines;
             let is_up = is_seen_up || (may_serve && self.is_vouched_for(*id));
-            let data = ClientAddress { address: report.clients.clone(), is_up };
-            let sentinel =
-                ClientAddress { address: report.sentinel.clone(), is_up: self.hears(*id) };
+            let data = ClientAddress { address: clients.to_owned(), is_up };
+            let sentinel = ClientAddress { address: sentinel.to_owned(), is_up: self.hears(*id) };
             nodes.insert(
                 *id,
                 SentinelNode {
@@ -368,7 +395,7 @@ impl SentinelSurvey {
                     sentinel,
                     idle: ROUND * node.idle_rounds,
                     silent: ROUND * node.silent_rounds,
-                    applied: report.applied,
+                    applied: report.map_or(0, |it| it.applied),
                 },
             );
         }
@@ -383,6 +410,15 @@ impl SentinelSurvey {
 }
 
 impl WatchedSentinel {
+    /// Its port for clients, and that of its Sentinel.
+    fn addresses(&self) -> Option<(&str, &str)> {
+        match (&self.report, &self.hearsay) {
+            (Some(own), _) => Some((&own.clients, &own.sentinel)),
+            (None, Some(said)) => Some((&said.clients, &said.sentinel)),
+            (None, None) => None,
+        }
+    }
+
     fn note(&mut self, answer: Result<SentinelReport, Refused>) {
         self.awaited_rounds = 0;
         self.is_unreachable = matches!(answer, Err(Refused(StatusCode::MISDIRECTED_REQUEST, _)));

@@ -332,6 +332,23 @@ fn a_master_counts_as_down_only_if_no_node_reaches_it() {
 }
 
 #[test]
+fn a_node_that_has_never_reached_the_master_names_it() {
+    let mut nodes = Sentinels::with_election_timeout("3s", "");
+    let master = nodes.master(&[1, 2, 3]);
+    let [leader, restarted] = others(master);
+    nodes.cluster.operate(leader, &["transfer", &leader.to_string()]);
+
+    nodes.cluster.kill(restarted);
+    nodes.links.block(&[(master, restarted), (restarted, master)]);
+    nodes.cluster.start(restarted);
+
+    assert_eq!(nodes.master(&[1, 2, 3]), master);
+    eventually("the master counts as up", || {
+        nodes.ask(restarted, "SENTINEL MASTER shop").filter(|it| it.contains("flags master"))
+    });
+}
+
+#[test]
 fn stack_exchange_redis_finds_a_sentinel_with_a_password_and_without_data() {
     let nodes = Sentinels::start("word");
     let mut client = nodes.connect(1);
