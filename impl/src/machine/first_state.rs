@@ -58,6 +58,11 @@ pub(super) const FIRST: EntryId = EntryId { term: Term(1), index: Index(1) };
 pub(crate) const SKIPPED_INDICES: u64 = 1_000_000_000_000;
 const SKIPPED_TERMS: u64 = 1_000_000;
 
+/// Whether a cluster that begins after this entry continues an old one.
+fn is_restored(first: EntryId) -> bool {
+    first.index.0 >= SKIPPED_INDICES
+}
+
 /// The clock's microseconds since 1970.
 fn now() -> u64 {
     UNIX_EPOCH.elapsed().ok().and_then(|it| u64::try_from(it.as_micros()).ok()).unwrap_or(0)
@@ -81,12 +86,11 @@ impl FirstStateWish {
 
     /// `state` is a hash of the state after `last`. Each founder of a restored cluster takes its term from its clock.
     fn snapshot(&self, last: EntryId, state: u64) -> FirstSnapshot {
-        let is_restored = last.index.0 >= SKIPPED_INDICES;
         FirstSnapshot {
             last,
-            term: last.term.max(Term(if is_restored { now() } else { 0 })),
+            term: last.term.max(Term(if is_restored(last) { now() } else { 0 })),
             digest: xxh3_64([state, last.term.0].map(u64::to_le_bytes).as_flattened()),
-            follows: self.first_founder.filter(|_| is_restored),
+            follows: self.first_founder.filter(|_| is_restored(last)),
         }
     }
 }
@@ -170,6 +174,10 @@ impl<M: StateMachine> Sessions<M> {
         let is_asked = wish.source == FirstState::Machine;
         let salvaged = self.typed_parts().and_then(|typed| typed.salvaged());
         let last = match checkpoint {
+            // The earlier attempt may have had other founders, and so another one that read its clock.
+            Some(checkpoint) if is_interrupted(checkpoint, own) && is_restored(checkpoint.last) => {
+                wish.far_after(self.descent.parent.1)
+            }
             Some(checkpoint) if is_interrupted(checkpoint, own) => Ok(checkpoint.last),
             Some(checkpoint) => {
                 self.descent = Descent { id: None, parent: (self.descent.id, checkpoint.last) };

@@ -166,6 +166,31 @@ async fn an_interrupted_founding_takes_its_database_again() {
     assert_eq!(notes(&one).await, ["old"]);
 }
 
+/// The founder with the lowest id begins at a later entry than the others.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_founder_that_has_begun_with_a_wrong_list_stores_the_writes_of_its_second_attempt() {
+    for (mistaken, wrong_list) in [(2, [2, 3]), (1, [0, 1])] {
+        let mut place = Place::new("shop", 2);
+        [1, 2].into_iter().for_each(|id| place.has_database(id, &["old"]));
+        let founder = |id| builder(id).found_from_machine();
+        let other = place.open_with(3 - mistaken, founder(3 - mistaken)).await;
+
+        let right_list = std::mem::replace(&mut place.founders, wrong_list.map(NodeId).into());
+        wrong_list
+            .into_iter()
+            .filter(|id| *id != mistaken)
+            .for_each(|id| place.peers.set(NodeId(id), "127.0.0.1:1"));
+        place.open_with(mistaken, founder(mistaken)).await.0.shutdown().await;
+        std::fs::rename(place.path(mistaken), place.path("kept")).expect("it exists");
+
+        place.founders = right_list;
+        let again = place.open_with(mistaken, founder(mistaken)).await;
+        propose(&other.0, "new").await;
+        assert_eq!(notes(&again).await, ["old", "new"]);
+        assert_eq!(notes(&other).await, ["old", "new"]);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_member_keeps_no_rows_of_its_own() {
     let place = Place::new("shop", 1);
