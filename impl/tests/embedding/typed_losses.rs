@@ -222,3 +222,28 @@ async fn a_field_that_is_absent_for_another_reason_refuses_no_command() {
         assert_eq!(write(command.clone()).await, Ok(command));
     }
 }
+
+/// The value that `enabled` leaves out is the one with which the check fills an absent field.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(bound = "T: Default + DeserializeOwned")]
+struct Switch<T> {
+    #[serde(default = "is_on", alias = "active", skip_serializing_if = "Clone::clone")]
+    enabled: bool,
+    #[serde(default, skip_serializing)]
+    unwritten: T,
+}
+
+fn is_on() -> bool {
+    true
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alias_of_a_skipped_field_is_told_from_a_field_that_is_never_written() {
+    for enabled in [true, false] {
+        let healthy = Switch { enabled, unwritten: () };
+        assert_eq!(write(healthy.clone()).await, Ok(healthy));
+
+        let refused = write(Switch { enabled, unwritten: 7_u8 }).await.map(drop);
+        assert_matches!(refused, Err(ReplicaError::BadCommand(why)) if why.contains("`unwritten`"));
+    }
+}

@@ -79,15 +79,25 @@ fn fill_absent_fields<T: Serialize + DeserializeOwned>(
                 absent.push(name);
             }
         }
-        None
+        Vec::new()
     })?;
 
-    // An alias is absent too, but the type refuses it beside its field, or writes that field.
+    let fill = |wanted: &str, added: &[&'static str]| {
+        decode(&|owner, fields| {
+            let has_all = owner == wanted && added.iter().all(|it| fields.contains(it));
+            if has_all { added.to_vec() } else { Vec::new() }
+        })
+    };
+    // An alias is absent too. But the type refuses it beside its field, even if it has skipped that field.
+    let is_alias = |(owner, name): FieldName| {
+        let mut fields = written.0.iter().filter(|it| it.0 == owner).map(|it| it.1);
+        fields.any(|field| fill(owner, &[field]).is_some() && fill(owner, &[field, name]).is_none())
+    };
+
     let hash = |value: &T| Fingerprint::without_any_order(value, &progress);
-    absent.into_inner().into_iter().find(|&(wanted, field)| {
-        let filled =
-            decode(&|owner, fields| (owner == wanted && fields.contains(&field)).then_some(field));
-        filled.is_some_and(|filled| hash(&filled) == hash(&decoded))
+    absent.into_inner().into_iter().find(|&(owner, field)| {
+        let is_lost = fill(owner, &[field]).is_some_and(|filled| hash(&filled) == hash(&decoded));
+        is_lost && !is_alias((owner, field))
     })
 }
 

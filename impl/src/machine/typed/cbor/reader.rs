@@ -21,10 +21,10 @@ use super::{DEEPEST, DecodeProgress, TOO_DEEP, TOO_SHORT, error_text};
 /// `serde_json::value::RawValue` writes a struct of this name, and reads it as a newtype.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 
-/// Gets the name and the fields of each struct or enum that a type asks for. It may name a field that the bytes lack,
-/// and the type then gets a [`Filler`] for that field.
+/// Gets the name and the fields of each struct or enum that a type asks for. It may name fields that the bytes lack,
+/// and the type then gets a [`Filler`] for each.
 pub(in super::super) type AddField<'a> =
-    &'a dyn Fn(&'static str, &'static [&'static str]) -> Option<&'static str>;
+    &'a dyn Fn(&'static str, &'static [&'static str]) -> Vec<&'static str>;
 
 /// The first value, and the number of its bytes.
 pub(in super::super) fn read<T: DeserializeOwned>(
@@ -32,8 +32,14 @@ pub(in super::super) fn read<T: DeserializeOwned>(
     add_field: Option<AddField<'_>>,
     progress: &DecodeProgress<'_>,
 ) -> Result<(T, usize), String> {
-    let mut reader =
-        ValueReader { rest: bytes, depth: 0, progress, add_field, added: None, last_enum: "" };
+    let mut reader = ValueReader {
+        rest: bytes,
+        depth: 0,
+        progress,
+        add_field,
+        added: Vec::new(),
+        last_enum: "",
+    };
     let ReadError { why, is_own, within } = match T::deserialize(&mut reader) {
         Ok(value) => return Ok((value, bytes.len() - reader.rest.len())),
         Err(error) => error,
@@ -99,8 +105,8 @@ struct ValueReader<'de, 'a, 'b> {
     depth: usize,
     progress: &'a DecodeProgress<'b>,
     add_field: Option<AddField<'a>>,
-    /// The field whose key and value come before the stored ones.
-    added: Option<&'static str>,
+    /// The fields whose keys and values come before the stored ones.
+    added: Vec<&'static str>,
     last_enum: &'static str,
 }
 
@@ -287,14 +293,14 @@ impl<'de> MapAccess<'de> for ValueReader<'de, '_, '_> {
     type Error = ReadError;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
-        match self.added {
-            Some(name) => seed.deserialize(name.into_deserializer()).map(Some),
+        match self.added.last() {
+            Some(&name) => seed.deserialize(name.into_deserializer()).map(Some),
             None => self.next_part(seed),
         }
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
-        match self.added.take() {
+        match self.added.pop() {
             Some(_) => seed.deserialize(Filler::default()),
             None => self.part(seed),
         }
