@@ -1,6 +1,7 @@
 //! A node whose replay contradicts the digest that it has logged does not serve, and each verdict has a way out.
 
 use std::collections::BTreeMap;
+use std::num::ParseIntError;
 
 use quorate::{NodeId, Replica, ReplicaError, RunningNode, State};
 use serde::{Deserialize, Serialize};
@@ -184,6 +185,49 @@ async fn two_wrong_upgrades_do_not_outvote_the_old_node_and_a_rollback_repairs_t
     }
     await_differing(&[old.handle(), restored[0].handle(), restored[1].handle()], &[]).await;
     assert_eq!(restored[1].read(|it| it.balance).await?, 960);
+    Ok(())
+}
+
+/// Is stored as a text with at least so many digits.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+struct Total<const DIGITS: usize>(u64);
+
+impl<const DIGITS: usize> From<Total<DIGITS>> for String {
+    fn from(Total(total): Total<DIGITS>) -> String {
+        format!("{total:0DIGITS$}")
+    }
+}
+
+impl<const DIGITS: usize> TryFrom<String> for Total<DIGITS> {
+    type Error = ParseIntError;
+
+    fn try_from(text: String) -> Result<Self, ParseIntError> {
+        text.parse().map(Total)
+    }
+}
+
+impl<const DIGITS: usize> State for Total<DIGITS> {
+    type Command = u64;
+    type Answer = ();
+
+    fn apply(&mut self, number: u64) {
+        self.0 += number;
+    }
+}
+
+#[tokio::test]
+async fn a_replay_with_new_texts_serves_once_a_peer_confirms_it_while_the_third_is_down() -> Outcome
+{
+    let hosts = Hosts::new();
+    let [(first, _), (second, _), _third] = compared_three::<Total<1>>(&hosts).await?;
+    second.shutdown().await;
+    first.shutdown().await;
+
+    let (_, upgraded) = hosts.start::<Total<4>>(0);
+    await_differing(&[upgraded.handle()], &[0]).await;
+    let total = eventually_async("it serves", async || upgraded.read(|it| it.0).await.ok());
+    assert_eq!(total.await, 3);
     Ok(())
 }
 

@@ -191,7 +191,10 @@ impl Comparison {
     /// Whether the round needs a further mark, which gives up on the missing entries.
     fn is_undecided(&self) -> bool {
         let groups = self.groups();
-        self.has_serving_rivals(&groups) || (!groups.is_empty() && self.lacks_copy())
+        let chosen = self.choose(&groups).map(|id| groups[&id]);
+        let would_serve =
+            |(id, group): (&NodeId, &NodeId)| Some(*group) == chosen && !self.serves(*id);
+        self.has_serving_rivals(&groups) || groups.iter().any(would_serve)
     }
 
     /// A member without a digest keeps its verdict, and so does a member that is only suspected.

@@ -37,12 +37,14 @@ enum Scenario {
     NewerProgram,
     /// Only a replay goes wrong, and the node notices that.
     WrongReplays,
+    /// A node returns with its state in another encoding, so its replay contradicts its log.
+    NewTexts,
 }
 
 impl Scenario {
     fn encoding_at(self, node: usize) -> u8 {
         match self {
-            Scenario::Bytes | Scenario::WrongReplays => 0,
+            Scenario::Bytes | Scenario::WrongReplays | Scenario::NewTexts => 0,
             Scenario::TwoEncodings | Scenario::NewerProgram => u8::from(node == 1),
             Scenario::ThreeEncodings => node as u8,
         }
@@ -52,12 +54,21 @@ impl Scenario {
         !matches!(self, Scenario::Bytes | Scenario::WrongReplays)
     }
 
+    fn checks_replays(self) -> bool {
+        matches!(self, Scenario::WrongReplays | Scenario::NewTexts)
+    }
+
+    fn has_flaws(self) -> bool {
+        !matches!(self, Scenario::NewerProgram | Scenario::NewTexts)
+    }
+
     /// The flaws that a write may leave at the nodes.
     fn writes(self) -> &'static [[u8; 3]] {
         match self {
             Scenario::Bytes => &[[0, 0, 0], [1, 0, 0], [0, 1, 0], [0, 1, 2]],
             Scenario::TwoEncodings | Scenario::ThreeEncodings => &[[0, 0, 0], [1, 0, 0], [0, 1, 2]],
             Scenario::NewerProgram | Scenario::WrongReplays => &[[0, 0, 0]],
+            Scenario::NewTexts => &[],
         }
     }
 }
@@ -206,9 +217,10 @@ impl Replicas {
             member.hash(self.writes);
         }
 
-        if self.scenario == Scenario::WrongReplays {
+        if self.scenario.checks_replays() {
+            let logged = StandingEvent::Replayed(Some(summary([self.writes, 0], member.encoding)));
+            member.encoding = u8::from(self.scenario == Scenario::NewTexts);
             member.finish_hash();
-            let logged = StandingEvent::Replayed(Some(summary([self.writes, 0], 0)));
             member.standing.iter_mut().for_each(|it| it.step(logged.clone()));
         }
     }
@@ -300,6 +312,11 @@ impl Replicas {
         let mut flaws = self.members.iter().filter(|it| it.serves()).map(|it| it.flaw);
         flaws.next().is_some_and(|first| flaws.any(|other| other != first))
     }
+
+    fn refuses_a_served_state(&self) -> bool {
+        let is_served = |flaw| self.members.iter().any(|it| it.serves() && it.flaw == flaw);
+        self.members.iter().any(|it| it.standing.is_some() && !it.serves() && is_served(it.flaw))
+    }
 }
 
 /// A scenario, and its number of writes, elections and crashes.
@@ -309,9 +326,8 @@ impl Faults {
     fn add_faults(&self, state: &Replicas, actions: &mut Vec<Action>) {
         let down = NODES.into_iter().find(|node| state.members[*node].standing.is_none());
         if let Some(node) = down {
-            for flaw in [0, 1].into_iter().filter(|it| *it == 0 || self.0 != Scenario::NewerProgram)
-            {
-                if self.0 != Scenario::WrongReplays {
+            for flaw in [0, 1].into_iter().filter(|it| *it == 0 || self.0.has_flaws()) {
+                if !self.0.checks_replays() {
                     actions.push(Action::Return { node, flaw, replays: false });
                 }
                 if !state.has_changed_since_mark {
@@ -416,7 +432,16 @@ impl Model for Faults {
             all.push(witness("two accepted replays outvote the third node", |_, it| {
                 it.logged.named.is_none() && it.accuses_healthy_node()
             }));
-        } else if self.0 != Scenario::NewerProgram {
+        } else if self.0 == Scenario::NewTexts {
+            all = vec![claim(NO_FALSE_ALARM, |_, it| {
+                let is_restarted = |node: &usize| it.members[*node].encoding > 0;
+                NODES.iter().all(|node| is_restarted(node) || it.logged.serves(id(*node)))
+            })];
+            all.push(witness("a replay is doubted while a node is down", |_, it| {
+                let is_down = |member: &Member| member.standing.is_none();
+                it.refuses_a_served_state() && it.members.iter().any(is_down)
+            }));
+        } else if self.0.has_flaws() {
             all.push(witness("a majority outvotes the leader", |_, it| {
                 it.logged.named.is_none() && !it.logged.serves(id(it.leader))
             }));
@@ -439,9 +464,9 @@ impl Model for Faults {
 }
 
 impl NodeModel for Faults {
-    /// The nodes must come to rest, and those that serve must then have one state.
+    /// The nodes must come to rest, and exactly those with one state must then serve.
     fn waits(&self, state: &Replicas) -> bool {
-        !state.is_quiet() || state.serves_different_states()
+        !state.is_quiet() || state.serves_different_states() || state.refuses_a_served_state()
     }
 
     fn is_fault(&self, action: &Action) -> bool {
@@ -471,6 +496,12 @@ fn only_the_values_confirm_a_suspicion() {
 #[test]
 fn a_wrong_replay_serves_only_once_an_operator_accepts_it() {
     holds(WRONG_REPLAYS);
+}
+
+#[test]
+#[cfg_attr(not(feature = "optimised"), ignore = "slow: cargo test -p quorate-unit-tests")]
+fn a_replay_with_new_texts_serves_once_a_peer_confirms_it() {
+    holds(Faults(Scenario::NewTexts, 2));
 }
 
 #[test]

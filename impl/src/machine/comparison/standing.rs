@@ -161,11 +161,14 @@ impl Standing {
             _ => {}
         }
 
+        // A mark judges the round before it, and then forgets that round's reports.
+        let was_reported = self.is_reported();
         self.comparison.step(at, entry);
         self.has_reported |= self.is_reported();
 
         // The report has named the contradiction, so only a member that has kept its state can have cleared it.
-        if self.is_reported() && self.id.is_some_and(|id| self.comparison.serves(id)) {
+        let serves = self.id.is_some_and(|id| self.is_asked(id) && self.comparison.serves(id));
+        if serves && (was_reported || self.is_reported()) {
             self.replay = ReplayCheck::Passed;
         }
     }
