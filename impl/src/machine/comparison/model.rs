@@ -37,7 +37,8 @@ enum Scenario {
     NewerProgram,
     /// Only a replay goes wrong, and the node notices that.
     WrongReplays,
-    /// A node returns with its state in another encoding, so its replay contradicts its log.
+    /// A node returns with its state in another encoding, so its replay contradicts its log. Node 0 always leads, and
+    /// no operator helps.
     NewTexts,
 }
 
@@ -266,11 +267,6 @@ impl Replicas {
             {
                 *mark = EARLIER;
             }
-            if let Some(OwnDigest::Running(Some(mark)) | OwnDigest::Taken(mark, _)) =
-                member.standing.as_mut().map(|it| &mut it.own)
-            {
-                *mark = EARLIER;
-            }
         }
         self.has_given_up |= !self.logged.is_complete() || self.logged.awaits_findings();
         self.has_changed_since_mark = false;
@@ -282,7 +278,16 @@ impl Replicas {
         } else {
             self.log(ComparisonEntry::Mark(panel));
         }
-        self.members.iter_mut().for_each(|it| it.hash(self.writes));
+
+        // A node still needs its digest of the earlier round while it applies the mark.
+        for member in &mut self.members {
+            if let Some(OwnDigest::Running(Some(mark)) | OwnDigest::Taken(mark, _)) =
+                member.standing.as_mut().map(|it| &mut it.own)
+            {
+                *mark = EARLIER;
+            }
+            member.hash(self.writes);
+        }
     }
 
     /// Clears what only a metric shows, or the pace reads.
@@ -335,13 +340,16 @@ impl Faults {
                 }
             }
         }
-        if !state.logged.evidence.contradicted.is_empty() && !state.has_accepted {
+        let is_doubted = !state.logged.evidence.contradicted.is_empty();
+        if is_doubted && !state.has_accepted && self.0 != Scenario::NewTexts {
             actions.push(Action::Accept);
         }
 
         if state.faults > 0 {
             actions.extend(self.0.writes().iter().copied().map(Action::Write));
-            actions.push(Action::Elect((state.leader + 1) % NODES.len()));
+            if self.0 != Scenario::NewTexts {
+                actions.push(Action::Elect((state.leader + 1) % NODES.len()));
+            }
             let followers = NODES.into_iter().filter(|node| *node != state.leader);
             actions.extend(followers.filter(|_| down.is_none()).map(Action::Crash));
         }
