@@ -174,6 +174,7 @@ struct Healthy {
     action: Action,
     by_hand: ByHand,
     migrated: Migrated,
+    price: Price,
 }
 
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
@@ -215,6 +216,26 @@ impl From<EitherVersion> for Migrated {
     }
 }
 
+#[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(from = "wire::Price")]
+struct Price {
+    cents: u64,
+}
+
+mod wire {
+    #[derive(serde::Deserialize)]
+    pub(super) struct Price {
+        cents: Option<u64>,
+        euros: Option<u64>,
+    }
+
+    impl From<Price> for super::Price {
+        fn from(Price { cents, euros }: Price) -> super::Price {
+            super::Price { cents: cents.unwrap_or(100 * euros.unwrap_or_default()) }
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_field_that_is_absent_for_another_reason_refuses_no_command() {
     for secret in [None, Some("hunter2".to_owned())] {
@@ -246,4 +267,21 @@ async fn an_alias_of_a_skipped_field_is_told_from_a_field_that_is_never_written(
         let refused = write(Switch { enabled, unwritten: 7_u8 }).await.map(drop);
         assert_matches!(refused, Err(ReplicaError::BadCommand(why)) if why.contains("`unwritten`"));
     }
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+enum Switching {
+    Add {
+        #[serde(default = "is_on", alias = "active", skip_serializing_if = "Clone::clone")]
+        enabled: bool,
+    },
+    Set {
+        enabled: bool,
+    },
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alias_is_found_beside_a_variant_with_the_same_field() {
+    let command = vec![Switching::Add { enabled: true }, Switching::Set { enabled: false }];
+    assert_eq!(write(command.clone()).await, Ok(command));
 }

@@ -102,7 +102,7 @@ impl TokenSink for Surveyor<'_, '_> {
 
     fn value(&mut self, type_name: &'static str) {
         self.found.form.value(type_name);
-        let is_shared = self.in_arc.is_some() && is_cell(type_name);
+        let is_shared = self.in_arc.is_some() && is_cell(type_name.trim_start_matches('&'));
         if is_shared || (self.is_new(type_name) && has_shared_cell(type_name)) {
             self.found.shared_cell.get_or_insert(type_name);
         }
@@ -121,9 +121,13 @@ fn has_shared_cell(type_name: &str) -> bool {
     is_standard && type_name.split("sync::Arc<").skip(1).any(is_cell)
 }
 
+/// A program's own `Mutex` may be plain data, as in a lock service. `lock_api` has the locks of `parking_lot`.
 fn is_cell(type_name: &str) -> bool {
     let path = type_name.split(['<', '>', ',']).next().unwrap_or_default();
-    path.ends_with("::Mutex") || path.ends_with("::RwLock") || path.contains("::atomic::Atomic")
+    let is_lock = path.ends_with("::Mutex") || path.ends_with("::RwLock");
+    let is_known =
+        ["core::", "std::", "lock_api::", "spin::"].iter().any(|it| path.starts_with(it));
+    is_known && (is_lock || path.contains("::atomic::Atomic"))
 }
 
 #[cfg(test)]
@@ -142,7 +146,7 @@ mod tests {
     }
 
     /// Stands for serde's feature `rc`.
-    fn has_cell_behind(arc: &'static str) -> bool {
+    fn has_cell_behind(arc: &'static str, content: impl Serialize) -> bool {
         let progress = DecodeProgress::default();
         let found = TypeSurvey::default();
         let mut sink =
@@ -150,14 +154,27 @@ mod tests {
         sink.value("alloc::sync::Arc<str>");
         emit(&"a shared text", &mut sink, 8).expect("it is shallow");
         sink.value(arc);
-        emit(&Page::default(), &mut sink, 8).expect("it is shallow");
+        emit(&content, &mut sink, 8).expect("it is shallow");
         sink.found.check_unshared().is_err()
     }
 
     #[test]
     fn a_cell_in_a_struct_is_shared_only_behind_an_arc() {
-        assert!(has_cell_behind(type_name::<Arc<Page>>()));
-        assert!(!has_cell_behind(type_name::<Box<Page>>()));
+        assert!(has_cell_behind(type_name::<Arc<Page>>(), Page::default()));
+        assert!(!has_cell_behind(type_name::<Box<Page>>(), Page::default()));
+    }
+
+    mod service {
+        #[derive(serde::Serialize)]
+        pub(super) struct Mutex {
+            pub(super) holder: u64,
+        }
+    }
+
+    #[test]
+    fn plain_data_with_the_name_of_a_lock_is_not_shared() {
+        let locks = BTreeMap::from([("jobs", service::Mutex { holder: 1 })]);
+        assert!(!has_cell_behind(type_name::<Arc<BTreeMap<&str, service::Mutex>>>(), locks));
     }
 
     #[test]

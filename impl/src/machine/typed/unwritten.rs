@@ -31,7 +31,10 @@ thread_local! {
 pub(super) fn check_all_fields_are_written<T: Serialize + DeserializeOwned>(
     value: &T,
 ) -> Result<(), String> {
-    // A type need not have a readable form.
+    // A type need not have a readable form, and its decoder may panic at a content that it has not written.
+    if cfg!(panic = "abort") {
+        return Ok(());
+    }
     match catch_unwind(AssertUnwindSafe(|| unwritten_field(value))) {
         Ok(Some((owner, field))) => Err(format!(
             "`{owner}` never writes its field `{field}`, so `apply` would get that field's default. \
@@ -70,34 +73,38 @@ fn fill_absent_fields<T: Serialize + DeserializeOwned>(
     let decode =
         |add_field: AddField<'_>| Some(read::<T>(&bytes, Some(add_field), &progress).ok()?.0);
 
-    // Under `serde(from)`, a struct of another name reads the bytes, and may know the fields of earlier versions.
+    // Under `serde(from)`, another struct reads the bytes, and may know the fields of earlier versions.
+    let mut types = WrittenTypes::default();
+    emit(value, &mut types, DEEPEST).ok()?;
     let absent = RefCell::new(Vec::new());
-    let decoded = decode(&|owner, fields| {
+    let decoded = decode(&|reader, owner, fields| {
         let mut absent = absent.borrow_mut();
         for name in fields.iter().map(|field| (owner, *field)) {
-            if !written.has(name) && written.has((owner, "")) && !absent.contains(&name) {
+            let is_new = !written.has(name) && !absent.contains(&name);
+            if is_new && written.has((owner, "")) && types.0.iter().any(|it| it.contains(reader)) {
                 absent.push(name);
             }
         }
         Vec::new()
     })?;
 
-    let fill = |wanted: &str, added: &[&'static str]| {
-        decode(&|owner, fields| {
-            let has_all = owner == wanted && added.iter().all(|it| fields.contains(it));
-            if has_all { added.to_vec() } else { Vec::new() }
+    // All variants of an enum have one name, so only the absent field tells which variant is meant.
+    let fill = |(wanted, absent): FieldName, added: &[&'static str]| {
+        decode(&|_, owner, fields| {
+            let has_all = added.iter().chain([&absent]).all(|it| fields.contains(it));
+            if owner == wanted && has_all { added.to_vec() } else { Vec::new() }
         })
     };
     // An alias is absent too. But the type refuses it beside its field, even if it has skipped that field.
-    let is_alias = |(owner, name): FieldName| {
-        let mut fields = written.0.iter().filter(|it| it.0 == owner).map(|it| it.1);
-        fields.any(|field| fill(owner, &[field]).is_some() && fill(owner, &[field, name]).is_none())
+    let is_alias = |name: FieldName| {
+        let mut fields = written.0.iter().filter(|it| it.0 == name.0).map(|it| it.1);
+        fields.any(|field| fill(name, &[field]).is_some() && fill(name, &[field, name.1]).is_none())
     };
 
     let hash = |value: &T| Fingerprint::without_any_order(value, &progress);
-    absent.into_inner().into_iter().find(|&(owner, field)| {
-        let is_lost = fill(owner, &[field]).is_some_and(|filled| hash(&filled) == hash(&decoded));
-        is_lost && !is_alias((owner, field))
+    absent.into_inner().into_iter().find(|&name| {
+        let is_lost = fill(name, &[name.1]).is_some_and(|filled| hash(&filled) == hash(&decoded));
+        is_lost && !is_alias(name)
     })
 }
 
@@ -122,5 +129,21 @@ impl TokenSink for WrittenFields {
         if !self.has((owner, name)) {
             self.0.push((owner, name));
         }
+    }
+}
+
+/// A name such as `Box<T>` stands for `T` too.
+#[derive(Default)]
+struct WrittenTypes(HashSet<&'static str>);
+
+impl TokenSink for WrittenTypes {
+    fn scalar(&mut self, _: &[u8], _: &[u8]) {}
+
+    fn open(&mut self, _: Collection) {}
+
+    fn close(&mut self) {}
+
+    fn value(&mut self, type_name: &'static str) {
+        self.0.insert(type_name);
     }
 }

@@ -21,10 +21,10 @@ use super::{DEEPEST, DecodeProgress, TOO_DEEP, TOO_SHORT, error_text};
 /// `serde_json::value::RawValue` writes a struct of this name, and reads it as a newtype.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 
-/// Gets the name and the fields of each struct or enum that a type asks for. It may name fields that the bytes lack,
-/// and the type then gets a [`Filler`] for each.
+/// Gets the Rust type, serde's name and the fields of each struct or enum that a type asks for. It may name fields that
+/// the bytes lack, and the type then gets a [`Filler`] for each.
 pub(in super::super) type AddField<'a> =
-    &'a dyn Fn(&'static str, &'static [&'static str]) -> Vec<&'static str>;
+    &'a dyn Fn(&'static str, &'static str, &'static [&'static str]) -> Vec<&'static str>;
 
 /// The first value, and the number of its bytes.
 pub(in super::super) fn read<T: DeserializeOwned>(
@@ -201,7 +201,7 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de, '_, '_> {
         if let Some(add_field) = self.add_field
             && self.is_at(OPEN_MAP)
         {
-            self.added = add_field(name, fields);
+            self.added = add_field(type_name::<V::Value>(), name, fields);
         }
         self.deserialize_any(visitor)
     }
