@@ -1,9 +1,10 @@
 //! The bytes of a durable machine's checkpoint, and the rule that says who may use its store.
 //!
 //! ```text
-//! QCHECKP1  term  index  sessions  [QOWNER 1  cluster  node  directory  stage]  xxh3
+//! QCHECKP1  term  index  sessions  [QOWNER 1  cluster  node  directory  stage  [QBEFORE1  checkpoint]]  xxh3
 //! ```
-//! A checkpoint of release 3 has no owner.
+//! A checkpoint of release 3 has no owner. A founder that takes over a node's store keeps that node's checkpoint in
+//! its own, until the new cluster begins. So a start without the directory's volume does not lock that node out.
 
 use std::io;
 
@@ -15,20 +16,29 @@ use crate::machine::StateMachine;
 use crate::machine::sessions::Sessions;
 use crate::machine::sessions::table::{number, put};
 
-/// Begin a checkpoint and its owner. The last byte of each is its version.
+/// Begin the parts of a checkpoint. The last byte of each is its version.
 const FORMAT: u64 = u64::from_le_bytes(*b"QCHECKP1");
 const OWNER: u64 = u64::from_le_bytes(*b"QOWNER 1");
+const BEFORE: &[u8] = b"QBEFORE1";
 
 /// Begins each refusal of a store that has another owner.
 const WRONG_STORE: &str = "the state machine has the wrong store";
 const DAMAGED: &str = "the store's checkpoint is damaged, or a newer version wrote it";
 
 /// What a checkpoint says beside the sessions.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct StoreCheckpoint {
     pub(super) last: EntryId,
     /// `None` if release 3 wrote the checkpoint, or a node with a storage of your own.
     pub(super) owner: Option<StoreOwner>,
+    /// The last checkpoint of a running node that describes the same data. It may be this one.
+    pub(super) of_node: Option<Vec<u8>>,
+}
+
+impl StoreCheckpoint {
+    pub(super) fn stage(&self) -> Option<StoreStage> {
+        self.owner.map(|it| it.stage)
+    }
 }
 
 /// The data directory whose log a store has applied.
@@ -43,7 +53,7 @@ pub(crate) struct StoreOwner {
 pub(crate) enum StoreStage {
     /// A node.
     Running = 0,
-    /// A founder, before its directory was complete. An interrupted founding may take the store again.
+    /// A founder, before it has applied an entry. An interrupted founding may take the store again.
     Founding = 1,
     /// A salvage. The store may hold entries that were never committed, so the old node must not use it.
     Salvaged = 2,
@@ -85,7 +95,8 @@ impl StoreOwner {
         [OWNER, cluster, node.0, incarnation, self.stage as u64]
     }
 
-    fn parse(mut bytes: &[u8]) -> Option<StoreOwner> {
+    /// Also returns the earlier checkpoint that follows a founder.
+    fn parse(mut bytes: &[u8]) -> Option<(StoreOwner, Option<&[u8]>)> {
         let mut next = || number(&mut bytes).ok();
         if next()? != OWNER {
             return None;
@@ -95,7 +106,8 @@ impl StoreOwner {
             DirectoryIdentity { cluster: next()?, node: NodeId(next()?), incarnation: next()? };
         let stages = [StoreStage::Running, StoreStage::Founding, StoreStage::Salvaged];
         let stage = *stages.get(usize::try_from(next()?).ok()?)?;
-        if bytes.is_empty() { Some(StoreOwner { directory, stage }) } else { None }
+        let before = if bytes.is_empty() { None } else { Some(bytes.strip_prefix(BEFORE)?) };
+        Some((StoreOwner { directory, stage }, before))
     }
 }
 
@@ -107,6 +119,9 @@ impl<M: StateMachine> Sessions<M> {
         if let Some(owner) = self.owner {
             for number in owner.numbers() {
                 put(&mut bytes, number)?;
+            }
+            if let Some(before) = &self.taken_checkpoint {
+                bytes.extend([BEFORE, before].concat());
             }
         }
 
@@ -120,14 +135,23 @@ impl<M: StateMachine> Sessions<M> {
         let Some(store) = self.machine.durable_state() else { return Ok(None) };
         let stored =
             store.checkpoint().map_err(|error| format!("its store cannot be read: {error}"))?;
-        let Some(bytes) = stored else { return Ok(None) };
+        stored.map(|bytes| self.read_checkpoint(bytes)).transpose()
+    }
 
+    pub(super) fn read_checkpoint(&mut self, bytes: Vec<u8>) -> Result<StoreCheckpoint, String> {
         let (last, mut rest) = open(&bytes).ok_or(DAMAGED)?;
         self.restore_own(&mut rest).map_err(|error| error.to_string())?;
+        if rest.is_empty() {
+            return Ok(StoreCheckpoint { last, owner: None, of_node: None });
+        }
 
-        let owner =
-            if rest.is_empty() { None } else { Some(StoreOwner::parse(rest).ok_or(DAMAGED)?) };
-        Ok(Some(StoreCheckpoint { last, owner }))
+        let (owner, before) = StoreOwner::parse(rest).ok_or(DAMAGED)?;
+        let of_node = match owner.stage {
+            StoreStage::Running => Some(bytes),
+            StoreStage::Founding => before.map(<[u8]>::to_vec),
+            StoreStage::Salvaged => None,
+        };
+        Ok(StoreCheckpoint { last, owner: Some(owner), of_node })
     }
 }
 
@@ -156,7 +180,9 @@ mod tests {
         let owner = StoreOwner { directory, stage: StoreStage::Salvaged };
         let bytes = [&b"QOWNER 1"[..], &[3, 4, 5, 2].map(u64::to_le_bytes).concat()].concat();
         assert_eq!(owner.numbers().map(u64::to_le_bytes).concat(), bytes);
-        assert_eq!(StoreOwner::parse(&bytes), Some(owner));
+        assert_eq!(StoreOwner::parse(&bytes), Some((owner, None)));
+        let with_earlier = [&bytes[..], b"QBEFORE1", b"earlier"].concat();
+        assert_eq!(StoreOwner::parse(&with_earlier), Some((owner, Some(&b"earlier"[..]))));
         for (place, byte) in [(7, b'2'), (32, 3)] {
             let mut other = bytes.clone();
             other[place] = byte;

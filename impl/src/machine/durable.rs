@@ -12,7 +12,7 @@ use std::io;
 use quorate_spec::{EntryId, Index, Log};
 
 use crate::machine::StateMachine;
-use crate::machine::checkpoint::{StoreCheckpoint, StoreStage};
+use crate::machine::checkpoint::{StoreCheckpoint, StoreOwner, StoreStage};
 use crate::machine::resume_error::ResumeError;
 use crate::machine::sessions::Sessions;
 use crate::storage::record::MachineState;
@@ -87,8 +87,14 @@ impl<M: StateMachine> Sessions<M> {
             return Ok(());
         }
 
+        self.founding_entry = None;
         let committed = self.commit_store(last);
         committed.map_err(|error| format!("its store cannot commit entry {}: {error}", last.index))
+    }
+
+    /// Call this before the data changes. From then on, no founder and no earlier owner may take the store as it is.
+    pub(super) fn end_founding(&mut self) -> Result<(), String> {
+        self.founding_entry.map_or(Ok(()), |last| self.commit(last))
     }
 
     fn commit_store(&mut self, last: EntryId) -> io::Result<()> {
@@ -131,7 +137,7 @@ impl<M: StateMachine> Sessions<M> {
 
         let restorable = if real_snapshot.is_some() { Some(base) } else { None };
         let checkpoint = self.own_checkpoint(restorable)?;
-        if let Some(checkpoint) = checkpoint
+        if let Some(checkpoint) = &checkpoint
             && checkpoint.last.index >= base.index
         {
             return Ok(self.resume_from_store(checkpoint, log)?);
@@ -160,10 +166,10 @@ impl<M: StateMachine> Sessions<M> {
     /// Continues with a store that is not behind the log, if the log has the store's last entry.
     fn resume_from_store(
         &mut self,
-        checkpoint: StoreCheckpoint,
+        checkpoint: &StoreCheckpoint,
         log: &Log,
     ) -> Result<EntryId, String> {
-        let StoreCheckpoint { last, owner } = checkpoint;
+        let StoreCheckpoint { last, owner, .. } = *checkpoint;
         if last == log.base() || log.contains(last) {
             // The new checkpoint names the owner.
             if owner.is_none() && self.owner.is_some() {
@@ -192,6 +198,7 @@ impl<M: StateMachine> Sessions<M> {
         last: EntryId,
         snapshot: &StateBytes,
     ) -> Result<EntryId, ResumeError> {
+        self.end_founding()?;
         self.save_replaced_state(|| ())?;
         self.restore(snapshot.reader())?;
         self.commit_restored(last)?;
@@ -204,7 +211,17 @@ impl<M: StateMachine> Sessions<M> {
         &mut self,
         restorable: Option<EntryId>,
     ) -> Result<Option<StoreCheckpoint>, ResumeError> {
-        let Some(checkpoint) = self.load_checkpoint()? else { return Ok(None) };
+        let Some(mut checkpoint) = self.load_checkpoint()? else { return Ok(None) };
+        if checkpoint.stage() == Some(StoreStage::Founding) {
+            let directory = |owner: Option<StoreOwner>| owner.map(|it| it.directory);
+            let is_foreign =
+                self.owner.is_some() && directory(self.owner) != directory(checkpoint.owner);
+            // The founder's cluster has not begun, so the store still has the data of its earlier owner.
+            if let Some(earlier) = checkpoint.of_node.take_if(|_| is_foreign) {
+                checkpoint = self.read_checkpoint(earlier)?;
+            }
+            self.founding_entry = Some(checkpoint.last);
+        }
         let Some((own, found)) = self.owner.zip(checkpoint.owner) else {
             return Ok(Some(checkpoint));
         };

@@ -119,7 +119,7 @@ impl<M: StateMachine> Sessions<M> {
         let checkpoint = self.load_checkpoint().map_err(FirstStateError::Machine)?;
         self.forget_sessions(limits);
 
-        let refusal = match (&wish.source, checkpoint) {
+        let refusal = match (&wish.source, &checkpoint) {
             (FirstState::Export(path), None) => {
                 let copied = self.copy_export(path, wish, out);
                 return copied.map_err(|error| FirstStateError::Export(path.clone(), error));
@@ -173,12 +173,16 @@ impl<M: StateMachine> Sessions<M> {
     ) -> Result<Beginning, String> {
         let is_asked = wish.source == FirstState::Machine;
         let salvaged = self.typed_parts().and_then(|typed| typed.salvaged());
-        let last = match checkpoint {
-            // The earlier attempt may have had other founders, and so another one that read its clock.
-            Some(checkpoint) if is_interrupted(checkpoint, own) && is_restored(checkpoint.last) => {
-                wish.far_after(self.descent.parent.1)
+        let is_new = !is_asked && checkpoint.is_none();
+        let last = match &checkpoint {
+            // The earlier attempt may have had another wish, or another founder that read its clock.
+            Some(checkpoint) if checkpoint.stage() == Some(StoreStage::Founding) => {
+                if is_asked || is_restored(checkpoint.last) {
+                    wish.far_after(self.entry_before_founding(checkpoint.last))
+                } else {
+                    Ok(FIRST)
+                }
             }
-            Some(checkpoint) if is_interrupted(checkpoint, own) => Ok(checkpoint.last),
             Some(checkpoint) => {
                 self.descent = Descent { id: None, parent: (self.descent.id, checkpoint.last) };
                 wish.far_after(checkpoint.last)
@@ -187,9 +191,10 @@ impl<M: StateMachine> Sessions<M> {
             None => Ok(FIRST),
         };
         let last = last.map_err(unreadable)?;
+        self.taken_checkpoint = checkpoint.and_then(|it| it.of_node);
 
         let of_snapshot = if self.is_durable() {
-            self.adopt_store(last, !is_asked && checkpoint.is_none(), own, out)?
+            self.adopt_store(last, is_new, own, out)?
         } else {
             match self.capture()(out).and_then(|()| self.write_machine(out)) {
                 Err(_) if !is_asked && !wish.has_snapshots => {
@@ -205,6 +210,17 @@ impl<M: StateMachine> Sessions<M> {
         let state = self.first_digest().map_err(unreadable)?.unwrap_or(of_snapshot);
         let origin = if is_asked { Origin::Machine } else { Origin::Plain };
         Ok(Beginning { origin, snapshot: Some(wish.snapshot(last, digest_of(state))) })
+    }
+
+    /// The old cluster's last entry, in a store with which a founder has meant to begin after `first`.
+    fn entry_before_founding(&self, first: EntryId) -> EntryId {
+        match self.descent.parent.1 {
+            // Release 17 has stored no parent. Only the term must be equal at all founders.
+            EntryId::ZERO => {
+                EntryId { term: Term(first.term.0.saturating_sub(SKIPPED_TERMS)), ..EntryId::ZERO }
+            }
+            parent => parent,
+        }
     }
 
     /// A durable machine keeps its data where it is, and its log begins with a stub. `None` if the store `is_new`
@@ -303,16 +319,11 @@ fn unreadable(error: io::Error) -> String {
     )
 }
 
-/// Whether the founder `own` has taken this store before, and has not completed its directory.
-fn is_interrupted(checkpoint: StoreCheckpoint, own: DirectoryIdentity) -> bool {
-    checkpoint.owner.is_some_and(|StoreOwner { directory, stage }| {
-        let is_same_node = (directory.cluster, directory.node) == (own.cluster, own.node);
-        stage == StoreStage::Founding && is_same_node
-    })
-}
-
 /// Whether no node continues from this checkpoint, so that the founder `own` may take the store.
-fn is_released(checkpoint: StoreCheckpoint, own: DirectoryIdentity) -> bool {
-    is_interrupted(checkpoint, own)
-        || checkpoint.owner.is_some_and(|owner| owner.stage == StoreStage::Salvaged)
+fn is_released(checkpoint: &StoreCheckpoint, own: DirectoryIdentity) -> bool {
+    checkpoint.owner.is_some_and(|StoreOwner { directory, stage }| match stage {
+        StoreStage::Running => false,
+        StoreStage::Founding => (directory.cluster, directory.node) == (own.cluster, own.node),
+        StoreStage::Salvaged => true,
+    })
 }

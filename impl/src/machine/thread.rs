@@ -94,6 +94,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     fn apply_batch(&mut self, mut batch: Vec<Committed>) -> Result<(), String> {
         let Some(last) = batch.last().map(|committed| committed.id) else { return Ok(()) };
         let bytes = batch.iter().map(logged_bytes).sum();
+        self.machine.end_founding()?;
 
         if let Some(logged) = self.logged_digest
             && let Some(place) = batch.iter().position(|entry| logged.is_at(entry.id))
@@ -259,6 +260,7 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
         let index = state.last.index;
         self.logged_digest = None;
         self.can_commit = false;
+        self.machine.end_founding()?;
         self.machine.save_replaced_state(|| self.stalls.progress.advance())?;
 
         let bytes = Counted(state.bytes.reader(), &self.stalls.progress);

@@ -37,8 +37,8 @@ impl Builder {
     /// The founders refuse each other unless their states are equal. Members that join later start empty, and get the state from the leader.
     ///
     /// A [durable](crate::DurableState) machine needs this only to take over a store that has belonged to a
-    /// node. Pass a copy, because that node can no longer use the store afterwards. The store lacks the writes
-    /// that only the node's log has: [`Salvage`](crate::Salvage) adds them.
+    /// node. Pass a copy, because that node can no longer use the store once the new cluster has begun. The store lacks
+    /// the writes that only the node's log has: [`Salvage`](crate::Salvage) adds them.
     ///
     /// As with [`Builder::found_from_export`], the call can stay in your program, and indices and terms begin high.
     #[must_use]

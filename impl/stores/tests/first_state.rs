@@ -9,7 +9,7 @@ use quorate::{
     Begin, Builder, DurableState, NodeError, NodeId, ReadLevel, Salvage, SessionLimits, Site,
     StateMachine, TcpNode,
 };
-use quorate_spec::Configuration;
+use quorate_spec::{Configuration, EntryId, Index, Term};
 use rusqlite::Connection;
 use tempfile::TempDir;
 
@@ -188,6 +188,24 @@ async fn a_founder_that_has_begun_with_a_wrong_list_stores_the_writes_of_its_sec
         propose(&other.0, "new").await;
         assert_eq!(notes(&again).await, ["old", "new"]);
         assert_eq!(notes(&other).await, ["old", "new"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_of_a_store_whose_founding_was_interrupted_found_one_cluster_as_asked() {
+    let old = EntryId { term: Term(7), index: Index(700) };
+    for first_attempt in [builder(1), builder(1).found_after(old)] {
+        let place = Place::new("shop", 2);
+        place.has_database(1, &["old"]);
+        place.open_with(1, first_attempt).await.0.shutdown().await;
+        std::fs::rename(place.path(1), place.path("kept")).expect("it exists");
+        std::fs::copy(place.path("1.db"), place.path("2.db")).expect("the disk has room");
+
+        let one = place.open_with(1, builder(1).found_after(old)).await;
+        let two = place.open_with(2, builder(2).found_after(old)).await;
+        assert_eq!(notes(&two).await, ["old"]);
+        let base = one.0.handle().status().await.expect("the node runs").base;
+        assert!(base.term > old.term && base.index > old.index, "{base:?}");
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::assert_matches;
 
-use quorate::{Begin, DurableState, NodeError, Site, StartError};
+use quorate::{Begin, Builder, DurableState, NodeError, NodeId, Site, StartError};
+use quorate_spec::EntryId;
+use rusqlite::Connection;
 
 use crate::durable::{self, compact, tar};
 use crate::first_state::{Place, add, notes};
@@ -44,6 +46,58 @@ async fn a_node_refuses_the_store_of_its_peer() {
     let error = place.try_open((2, builder(2)), place.store(1)).await.expect_err("it is node 1's");
     assert_matches!(error, NodeError::Start(StartError::WrongStore(_)));
     assert!(error.to_string().contains("its checkpoint names node 1"), "{error}");
+}
+
+/// Founds a cluster on this store, and writes. The store with the next number is then what a power cut would leave.
+async fn lose_power(place: &Place, builder: Builder, store: u64) -> EntryId {
+    let node = place.try_open((1, builder), place.store(store)).await.expect("the node opens");
+    propose(&node, "only in the log").await;
+    let written = node.handle().status().await.expect("the node runs").last;
+
+    let [file, copy] = [store, store + 1].map(|it| place.path(format!("{it}.db")));
+    let database = Connection::open(file).expect("the database opens");
+    database.execute("VACUUM INTO ?1", [copy.to_str()]).expect("the disk has room");
+    node.shutdown().await;
+
+    assert_eq!(place.store(store + 1).notes().expect("the database works"), [""; 0]);
+    written
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_without_the_directory_does_not_lock_the_node_out_of_its_store() {
+    for (founder, starts) in [(builder(1), false), (builder(1).found_from_machine(), true)] {
+        let place = Place::new("shop", 1);
+        lose_power(&place, founder.clone(), 1).await;
+
+        for unmounted in ["mount point", "mount point", "another one"] {
+            let begin = Begin::wait([NodeId(1)]);
+            let site =
+                Site { cluster: place.cluster.clone(), begin, ..site(&place.path(unmounted)) };
+            let started = founder.clone().open(site, place.store(2)).await;
+            assert_eq!(started.is_ok(), starts);
+            if let Ok(node) = started {
+                node.shutdown().await;
+            }
+        }
+
+        let store = place.store(2);
+        let node = place.try_open((1, founder), store.clone()).await.expect("it is the owner");
+        assert_eq!(notes(&(node, store)).await, ["only in the log"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_has_begun_on_a_store_locks_its_earlier_owner_out() {
+    let old = Place::new("shop", 1);
+    let written = lose_power(&old, builder(1), 1).await;
+
+    let new = Place::new("shop", 1);
+    std::fs::rename(old.path("2.db"), new.path("2.db")).expect("the store exists");
+    let later = lose_power(&new, builder(1).found_from_machine(), 2).await;
+    assert!(later.term > written.term && later.index.0 > written.index.0 + 1_000_000_000_000);
+
+    let refused = old.try_open((1, builder(1)), new.store(3)).await.expect_err("it has gone on");
+    assert_matches!(refused, NodeError::Start(StartError::WrongStore(_)));
 }
 
 /// A machine of release 3 may have copied its whole file into snapshots, with the checkpoint.

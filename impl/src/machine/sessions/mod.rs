@@ -99,6 +99,10 @@ pub(crate) struct Sessions<M> {
     unfinished: watch::Sender<UnfinishedCommands>,
     /// The owner that a durable machine's checkpoints name. `None` with a storage of your own.
     pub(super) owner: Option<StoreOwner>,
+    /// The checkpoint of the node whose store this founder takes over.
+    pub(super) taken_checkpoint: Option<Vec<u8>>,
+    /// The entry that the store holds, while its last commit is a founder's.
+    pub(super) founding_entry: Option<EntryId>,
     pub(crate) descent: Descent,
     /// It has the founding id before the first entry, and gets one that the log brings.
     pub(crate) register: Option<Register>,
@@ -135,6 +139,8 @@ impl<M: StateMachine> Sessions<M> {
             known: ClusterLevel::known(u32::MAX),
             unfinished: watch::Sender::default(),
             owner: None,
+            taken_checkpoint: None,
+            founding_entry: None,
             descent: Descent::default(),
             register: None,
             replaced: None,
