@@ -37,9 +37,24 @@ impl KnownOrders {
         self.summary(value).map(|summary| summary.digest)
     }
 
+    /// A decoder may panic at an echo. No list's order counts if that would end the process.
     pub(super) fn summary<T: Serialize + DeserializeOwned>(
         &self,
         value: &T,
+    ) -> Result<Summary, String> {
+        self.summarise(value, cfg!(panic = "unwind"))
+    }
+
+    /// Founders must not begin with different orders, and lose nothing if a panic ends their process.
+    pub(super) fn first_digest<T: Serialize + DeserializeOwned>(value: &T) -> Option<u64> {
+        let summary = KnownOrders::default().summarise(value, true).ok()?;
+        Some(summary.digest.order)
+    }
+
+    fn summarise<T: Serialize + DeserializeOwned>(
+        &self,
+        value: &T,
+        may_echo: bool,
     ) -> Result<Summary, String> {
         let survey = TypeSurvey::of(value, &DecodeProgress::pausing());
         survey.check_unshared()?;
@@ -52,7 +67,8 @@ impl KnownOrders {
 
         // The state machine's thread must not wait for another thread's digest.
         let mut orders = lock(&self.0).clone();
-        let digest = hash(value, &mut orders, |place| place.shape == Shape::List, may_have_order);
+        let has_order = |place: Place| may_echo && may_have_order(place);
+        let digest = hash(value, &mut orders, |place| place.shape == Shape::List, has_order);
         *lock(&self.0) = orders;
         Ok(Summary { digest: digest?, form: survey.form.finish() })
     }
@@ -122,8 +138,9 @@ pub(crate) fn are_equal<T: Serialize + DeserializeOwned>(
 ) -> Result<bool, String> {
     let orders = KnownOrders::default();
     let digests = [orders.digest(one)?, orders.digest(other)?];
-    if digests[0].content != digests[1].content || digests[0] == digests[1] {
-        return Ok(digests[0] == digests[1]);
+    let has_same_content = digests[0].content == digests[1].content;
+    if !has_same_content || digests[0] == digests[1] || cfg!(panic = "abort") {
+        return Ok(has_same_content);
     }
 
     let has_order = |place: Place| match echo(one, place, Extent::All) {

@@ -42,10 +42,6 @@ pub(super) fn echo<T: Serialize + DeserializeOwned>(
     place: Place,
     extent: Extent,
 ) -> Echo {
-    // A decoder may panic at bytes that its type has not written. No order counts if that would end the process.
-    if cfg!(panic = "abort") {
-        return Echo::Changed;
-    }
     let Some((bytes, sent @ 1..)) = Repeater::write(value, place, TIMES, extent) else {
         return Echo::Refused;
     };

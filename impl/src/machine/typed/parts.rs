@@ -11,7 +11,7 @@ use quorate_spec::EntryId;
 use quorate_sync::ValueStage;
 
 use super::cbor::DecodeProgress;
-use super::digest::same_values;
+use super::digest::{KnownOrders, same_values};
 use super::digest_costs::DigestCosts;
 use super::restore::restore_state;
 use super::{SharedValue, State, encoding};
@@ -140,7 +140,7 @@ impl TypedParts {
     /// A hash of the value that ignores the order of its maps and sets.
     pub(crate) fn hash_map_digest(&self) -> Option<u64> {
         // The caller's thread may lack the stack for a deep value.
-        off_runtime(|| Arc::clone(&self.value).digest()()).ok().map(|summary| summary.digest.order)
+        off_runtime(|| self.value.first_digest())
     }
 }
 
@@ -150,6 +150,7 @@ pub(super) trait AnyValue: Any + Send + Sync {
     fn adopt_first_state(&self, bytes: &[u8]) -> Result<(), String>;
     fn snapshot_for_members(self: Arc<Self>) -> SnapshotWriter;
     fn digest(self: Arc<Self>) -> ValueDigest;
+    fn first_digest(&self) -> Option<u64>;
     fn copy(&self) -> ValueEncoder;
     fn same_values(&self, ours: &[u8], theirs: &[u8], ignored: &[&str]) -> Result<bool, String>;
     fn dropped_fields(&self) -> &'static [&'static str];
@@ -198,6 +199,10 @@ impl<S: State> AnyValue for SharedValue<S> {
 
         let state = costs.measure_clone(|| self.value.blocking_read(|value| value.state.clone()));
         Box::new(move || self.flags.digest_costs.measure_hash(|| self.orders.summary(&state)))
+    }
+
+    fn first_digest(&self) -> Option<u64> {
+        self.value.blocking_read(|value| KnownOrders::first_digest(&value.state))
     }
 
     fn copy(&self) -> ValueEncoder {
