@@ -31,7 +31,7 @@ pub(super) struct StoreCheckpoint {
     pub(super) last: EntryId,
     /// `None` if release 3 wrote the checkpoint, or a node with a storage of your own.
     pub(super) owner: Option<StoreOwner>,
-    /// The last checkpoint of a running node that describes the same data. It may be this one.
+    /// What a founder keeps: the checkpoint that this one has kept, or else this one. A salvage has no node.
     pub(super) of_node: Option<Vec<u8>>,
 }
 
@@ -148,7 +148,7 @@ impl<M: StateMachine> Sessions<M> {
         let (owner, before) = StoreOwner::parse(rest).ok_or(DAMAGED)?;
         let of_node = match owner.stage {
             StoreStage::Running => Some(bytes),
-            StoreStage::Founding => before.map(<[u8]>::to_vec),
+            StoreStage::Founding => Some(before.unwrap_or(&bytes).to_vec()),
             StoreStage::Salvaged => None,
         };
         Ok(StoreCheckpoint { last, owner: Some(owner), of_node })

@@ -293,6 +293,11 @@ impl<M: StateMachine, H: NodeHost> MachineThread<M, H> {
     }
 
     pub(super) fn commit(&mut self, last: EntryId) -> Result<(), String> {
+        // The store has this entry, and stays a founder's until its cluster begins.
+        if self.machine.founding_entry == Some(last) {
+            return Ok(());
+        }
+
         self.can_commit = false;
         self.machine.commit(last)?;
         self.stalls.progress.advance();

@@ -76,6 +76,7 @@ async fn a_start_without_the_directory_does_not_lock_the_node_out_of_its_store()
             let started = founder.clone().open(site, place.store(2)).await;
             assert_eq!(started.is_ok(), starts);
             if let Ok(node) = started {
+                node.handle().snapshot().await.expect("the node has a state");
                 node.shutdown().await;
             }
         }
@@ -84,6 +85,20 @@ async fn a_start_without_the_directory_does_not_lock_the_node_out_of_its_store()
         let node = place.try_open((1, founder), store.clone()).await.expect("it is the owner");
         assert_eq!(notes(&(node, store)).await, ["only in the log"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_founder_that_has_applied_nothing_survives_a_start_without_its_directory() {
+    let place = Place::new("shop", 2);
+    place.open(1).await.0.shutdown().await;
+
+    let begin = Begin::wait([NodeId(1)]);
+    let site = Site { cluster: place.cluster.clone(), begin, ..site(&place.path("mount point")) };
+    builder(1).open(site, place.store(1)).await.expect("it waits").shutdown().await;
+
+    let nodes = [place.open(1).await, place.open(2).await];
+    propose(&nodes[1].0, "note").await;
+    assert_eq!(notes(&nodes[0]).await, ["note"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -29,6 +29,7 @@ pub(crate) enum Failure {
     SnapshotBeforeCommit,
     CommitHangs,
     HalfRestore,
+    /// These two wait for the commit of a restored state.
     BeforeCommit,
     AfterCommit,
 }
@@ -139,11 +140,14 @@ impl DurableState for TextStore {
         while self.passes(Failure::CommitHangs).is_err() {
             std::thread::sleep(Duration::from_millis(5));
         }
-        self.passes(Failure::BeforeCommit)?;
+        let is_restored = self.file().committed == "half";
+        let passes = |failure| if is_restored { self.passes(failure) } else { Ok(()) };
+
+        passes(Failure::BeforeCommit)?;
         let mut file = self.file();
         (file.committed, file.checkpoint) = (file.text.clone(), Some(checkpoint.to_vec()));
         drop(file);
-        self.passes(Failure::AfterCommit)
+        passes(Failure::AfterCommit)
     }
 
     fn has_canonical_snapshots(&self) -> bool {
