@@ -14,7 +14,7 @@
 use std::io::Read;
 use std::sync::Arc;
 
-use quorate_spec::{AppendOutcome, Body, EntryId, Envelope, Index, Message, Term};
+use quorate_spec::{AppendOutcome, Body, EntryId, Envelope, Index, Message, Stamp, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -235,8 +235,10 @@ fn is_plausible(message: &Message) -> bool {
         Body::AppendEntriesReply(AppendOutcome::Conflict { prev_index, hint }) => {
             index(prev_index) && entry(hint)
         }
-        Body::InstallSnapshot { snapshot } | Body::SnapshotCopy(snapshot) => {
-            snapshot.is_well_formed(message.term)
+        Body::InstallSnapshot { snapshot } => snapshot.is_well_formed(message.term),
+        // The form in which a copy travels has no room for a stamp.
+        Body::SnapshotCopy(snapshot) => {
+            message.stamp == Stamp::NONE && snapshot.is_well_formed(message.term)
         }
         Body::ReadIndexReply { index: at, .. } => index(at),
         Body::AppendEntriesReply(AppendOutcome::Stale)
@@ -259,4 +261,25 @@ pub(crate) fn put(value: &impl Serialize, to: &mut Vec<u8>) -> Result<(), WireEr
 /// Decodes a value. Also returns the bytes after it.
 pub(crate) fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), WireError> {
     postcard::take_from_bytes(bytes).map_err(|_| WireError::Malformed)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_spec::{Configuration, NodeId, Snapshot};
+
+    use super::*;
+
+    #[test]
+    fn a_copy_of_a_snapshot_is_refused_if_it_has_a_stamp() {
+        let last = EntryId { term: Term(1), index: Index(7) };
+        let body = Body::SnapshotCopy(Snapshot::new(last, Configuration::of([NodeId(1)])));
+
+        for (round, is_read) in [(0, true), (12, false)] {
+            // The fields of an envelope, because a `Message` never writes this variant.
+            let fields = (NodeId(1), NodeId(2), last.term, Stamp { round, ..Stamp::NONE }, &body);
+            let mut bytes = Vec::new();
+            put(&fields, &mut bytes).expect("all lengths are known");
+            assert_eq!(decode_install(&bytes).is_ok(), is_read);
+        }
+    }
 }
