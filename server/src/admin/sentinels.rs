@@ -410,7 +410,7 @@ impl SentinelSurvey {
 }
 
 impl WatchedSentinel {
-    /// Its port for clients, and that of its Sentinel.
+    /// The node's address for clients, and the address of the node's Sentinel.
     fn addresses(&self) -> Option<(&str, &str)> {
         match (&self.report, &self.hearsay) {
             (Some(own), _) => Some((&own.clients, &own.sentinel)),
